@@ -36,7 +36,7 @@ type attachCmd struct {
 	Socket string `placeholder:"FILE" help:"Unix socket for qemu (default: nbd.sock in the folder)."`
 	Group  string `placeholder:"NAME" help:"Group whose members may read the disk, besides the user of this command. Needs --socket."`
 
-	Complete bool `help:"Also fetch the data that no guest has read, so that the guests need no node afterwards."`
+	Complete *bool `negatable:"" help:"Also fetch the data that no guest has read, so that the guests need no node afterwards (default: if the login may place no hold that keeps a deleted image)."`
 }
 
 // Run serves the disk in the image until a signal arrives.
@@ -94,7 +94,9 @@ func (c attachCmd) Run(ctx context.Context, out io.Writer) error {
 		if !utf8.ValidString(c.Socket) {
 			return imageapi.Errorf(imageapi.Usage, "qemu needs a path in UTF-8, not %q; set --socket", c.Socket)
 		}
-		store, err := hostdisk.Open(hostdisk.Config{Folder: c.Folder, Source: permittedHolds{nodes}, Log: log})
+		store, err := hostdisk.Open(hostdisk.Config{
+			Folder: c.Folder, Source: permittedHolds{nodes}, CompleteUnheld: c.Complete == nil, Log: log,
+		})
 		if err != nil {
 			return err
 		}
@@ -108,7 +110,7 @@ func (c attachCmd) Run(ctx context.Context, out io.Writer) error {
 		}
 		defer disk.Close()
 		store.Publish()
-		if c.Complete {
+		if c.Complete != nil && *c.Complete {
 			disk.Complete()
 		}
 		//mutate:replace cmd/tests/systest.TestSocketOfAttachIsOnlyForUserAndGroup gid => min(gid, -1)

@@ -104,6 +104,11 @@ func TestAttachedDiskSurvivesKill(t *testing.T) {
 	testkit.Must(t, io.Wait())
 	testenv.Run(t, nil, "qemu-img", "compare", "-f", "raw", "-F", "qcow2", disk, guest)
 
+	t.Log("without a hold, the disk arrives although no guest reads it")
+	unread := filepath.Join(dir, "unread")
+	attach(t, n.URL(""), id, unread, "OS_TOKEN="+token)
+	awaitDisks(a.p, []string{"--data", unread}, func(a disksAnswer) bool { return a.code == 0 && a.Disks[0].Complete })
+
 	other := api.create("other", "vmdk")
 	testenv.Run(t, nil, "qemu-img", "convert", "-f", "raw", "-O", "vmdk", "-o", "subformat=streamOptimized", disk, image)
 	api.upload(other, image)

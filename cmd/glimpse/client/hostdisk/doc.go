@@ -37,7 +37,8 @@
 //   - ReadAt waits during an outage, until a node answers or the context ends. It fails only where the image
 //     itself is damaged or has other data now. Disks in the folder are opened without a request.
 //   - The waiting reads of a disk share between 1 and 14 retries per second; see retries. They delay neither
-//     reads of stored blocks nor the transfers of other disks.
+//     reads of stored blocks nor the transfers of other disks. When a node returns, they ask again within half a
+//     second; see keepRechecking.
 //   - Find waits at most some seconds for the nodes. After that, it fails at once until a node answers
 //     again, because all of nova-compute stops while it waits for a file.
 //   - Requests of guests have priority. They don't wait for a block that is far behind in the

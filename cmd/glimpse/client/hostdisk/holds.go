@@ -91,6 +91,12 @@ func (s *Store) renewalOf(d *Disk) time.Time {
 
 // setHold stores the answer to a request for a hold. It returns the time of the renewal.
 func (s *Store) setHold(d *Disk, h Hold) time.Time {
+	//mutate:false TestDiskWithoutHoldIsCompleted
+	if h.NotAllowed && s.config.CompleteUnheld && !d.isCompleting() {
+		s.config.Log.Info("this login may place no hold that keeps a deleted image, so the whole disk is fetched; "+
+			"don't delete the image before the disk is complete", "image", d.image.ID)
+		d.Complete()
+	}
 	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -31,10 +31,11 @@ const (
 
 // retries decides when the reads of a disk may ask the nodes. After a failure, each region gets one attempt. The reads
 // of all failed regions then take turns, and the first success lets all of them continue. Every second retry is an
-// extra one; see offerExtra.
+// extra one; see offerExtra. Regions also get a few attempts out of turn; see keepRechecking.
 type retries struct {
 	attempts chan struct{} // has an element for each read that makes its first attempt
 	turn     chan struct{} // full while a read waits for the time of the next retry
+	failed   chan struct{} // wakes keepRechecking
 
 	// Guarded by Disk.mu.
 	reads   int                // that need a missing block
@@ -47,6 +48,7 @@ type retries struct {
 func newRetries() retries {
 	return retries{
 		attempts: make(chan struct{}, maxFirstAttempts), turn: make(chan struct{}, 1), regions: map[uint32]*region{},
+		failed: make(chan struct{}, 1),
 	}
 }
 
@@ -57,6 +59,8 @@ type region struct {
 	added    time.Time
 	offers   int           // of extra retries
 	extra    chan struct{} // gives an extra retry to one of the waiting reads
+	rechecks int
+	isFree   bool // the next read may make a first attempt
 }
 
 func (r *retries) addRegion(number uint32) *region {
@@ -67,7 +71,7 @@ func (r *retries) addRegion(number uint32) *region {
 }
 
 // offerExtra offers a retry to a region, and reports whether a read has taken it. Regions that have failed lately get
-// most offers: after the restart of a node, a cached block must not queue behind all reads that need the store.
+// most offers: if keepRechecking misses a short restart, a cached block must not queue behind all other reads.
 func (r *retries) offerExtra() bool {
 	now := time.Now()
 	weight := func(g *region) float64 { return now.Sub(g.added).Seconds() * float64(g.offers+1) }
@@ -100,6 +104,7 @@ func (d *Disk) noteFailure(block uint32, err error) {
 	}
 	d.mu.Unlock()
 	if isNeeded {
+		pause.Wake(d.retries.failed)
 		d.warn("a read waits, because no node sends its blocks", err)
 	}
 }
@@ -172,11 +177,12 @@ func (w *waiter) enter(block uint32) (_ *region, isAllowed bool) {
 	}
 	w.block = block
 	g := r.regions[block/regionBlocks]
-	if g != nil {
+	if g != nil && !g.isFree {
 		return g, g == w.region && g.failures == w.failures
 	}
 	if w.hasAttempt && len(r.regions) > 0 {
-		w.region, w.failures = r.addRegion(block/regionBlocks), 0
+		g = r.addRegion(block / regionBlocks)
+		w.region, w.failures, g.isFree = g, g.failures, false
 	}
 	return nil, w.hasAttempt
 }

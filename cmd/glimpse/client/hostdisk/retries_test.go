@@ -117,7 +117,33 @@ func TestCachedBlockDoesNotQueueBehindWaitingReads(t *testing.T) {
 }
 
 // wideSource is an awaySource whose image has thousands of regions. All its blocks have the same content.
-type wideSource struct{ *awaySource }
+type wideSource struct {
+	*awaySource
+	members func(isDown bool) ([]string, error)
+}
+
+func (s wideSource) ListNodeStates(context.Context) ([]string, error) {
+	return s.members(s.isDown.Load())
+}
+
+// These functions answer the question for the nodes while the node with the cached blocks is down or up.
+func onlyNode(isDown bool) ([]string, error) {
+	if isDown {
+		return nil, disktest.ErrDown
+	}
+	return nil, nil
+}
+
+func otherNode(isDown bool) ([]string, error) {
+	if isDown {
+		return []string{"a"}, nil
+	}
+	return []string{"a", "b"}, nil
+}
+
+func unawareNode(bool) ([]string, error) { return []string{"a", "b"}, nil }
+
+func changingNodes(bool) ([]string, error) { return []string{time.Now().String()}, nil }
 
 func (wideSource) FindDisk(context.Context, string) (hostdisk.Image, error) {
 	return hostdisk.Image{ID: imageID, Size: 4 << 30}, nil
@@ -143,13 +169,18 @@ func TestCachedBlockPassesReadsOfManyRegions(t *testing.T) {
 	for name, c := range map[string]struct {
 		regions                  int
 		failAfter, restart, want time.Duration
+		members                  func(isDown bool) ([]string, error)
 	}{
-		"the store hangs":   {1000, 20 * time.Second, 0, time.Second},
-		"the node restarts": {256, 30 * time.Millisecond, 10 * time.Second, time.Minute},
+		"the store hangs":              {1000, 20 * time.Second, 0, time.Second, onlyNode},
+		"the node restarts":            {256, 30 * time.Millisecond, 10 * time.Second, time.Second, onlyNode},
+		"the node is away for minutes": {1000, 30 * time.Millisecond, 5 * time.Minute, time.Second, onlyNode},
+		"another node restarts":        {256, 30 * time.Millisecond, 10 * time.Second, time.Second, otherNode},
+		"no node notices the restart":  {256, 30 * time.Millisecond, 10 * time.Second, time.Minute, unawareNode},
+		"the nodes change for ever":    {1000, 30 * time.Millisecond, 0, time.Second, changingNodes},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				source := wideSource{&awaySource{Source: newSource(newContent(4)), failAfter: c.failAfter}}
+				source := wideSource{&awaySource{Source: newSource(newContent(4)), failAfter: c.failAfter}, c.members}
 				_, d := openDisk(t, t.TempDir(), source)
 				source.isDown.Store(c.restart > 0)
 				time.AfterFunc(c.restart, func() { source.isDown.Store(false) })
@@ -182,6 +213,29 @@ func TestCachedBlockPassesReadsOfManyRegions(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The restart is over before the first question for the nodes.
+func TestCachedBlockPassesWaitingReadsAfterShortRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := wideSource{&awaySource{Source: newSource(newContent(4)), failAfter: time.Millisecond}, unawareNode}
+		_, d := openDisk(t, t.TempDir(), source)
+		ctx, cancel := context.WithCancel(t.Context())
+		var reads sync.WaitGroup
+		defer reads.Wait()
+		defer cancel()
+		source.isDown.Store(true)
+		time.AfterFunc(10*time.Millisecond, func() { source.isDown.Store(false) })
+		for i := range 256 {
+			reads.Go(func() { _, _ = d.ReadAt(ctx, make([]byte, 4096), int64(2048+i*16)*block) })
+		}
+		time.Sleep(5 * time.Millisecond)
+		began := time.Now()
+		_, err := d.ReadAt(ctx, make([]byte, 4096), 0)
+		if took := time.Since(began); err != nil || took > time.Second {
+			t.Errorf("the read takes %v: %v", took, err)
+		}
+	})
 }
 
 func nameOf(id string) string { return fmt.Sprintf("%x", sha1.Sum([]byte(id))) }

@@ -57,6 +57,8 @@ type Config struct {
 	MaxSize int64
 	// CompletionRate limits the background completion, in bytes per second. 0 means no limit.
 	CompletionRate int64
+	// CompleteUnheld completes each disk whose image the user may not hold, because a deletion would end its guests.
+	CompleteUnheld bool
 	Log            *slog.Logger
 }
 
@@ -219,6 +221,7 @@ func (s *Store) open(name string, image Image, created bool) (*Disk, error) {
 	}
 	s.disks[name] = d
 	d.tasks.Go(d.keepComplete)
+	d.tasks.Go(d.keepRechecking)
 	return d, nil
 }
 

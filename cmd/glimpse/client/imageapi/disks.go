@@ -53,6 +53,27 @@ func (s *Session) ServesDisks(ctx context.Context, base string) (bool, error) {
 	return false, err
 }
 
+// ListNodeStates returns a text with the id and the state for each node that the node at base knows. The list is empty if
+// the node answers, but hides the list.
+func (s *Session) ListNodeStates(ctx context.Context, base string) (members []string, err error) {
+	type member struct{ ID, State string }
+	var list struct {
+		Self  member
+		Nodes []member
+	}
+	err = s.callJSON(ctx, request{method: "GET", base: base, path: "/glimpse/v1/nodes"}, http.StatusOK, &list)
+	if isListForbidden(err) || CodeOf(err) == NotFound {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range append(list.Nodes, list.Self) {
+		members = append(members, m.ID+" "+m.State)
+	}
+	return members, nil
+}
+
 // holdHeader has the seconds after which a hold expires. withdrawnHeader is "true" if only holds keep the data.
 const (
 	holdHeader      = "X-Glimpse-Hold-Seconds"

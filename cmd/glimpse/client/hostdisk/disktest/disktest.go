@@ -140,6 +140,11 @@ func (s *Source) SaveReadOrder(_ context.Context, image hostdisk.Image, blocks [
 	return s.use(func() error { s.orders[image.ID] = blocks; return nil })
 }
 
+// ListNodeStates implements hostdisk.Source.
+func (s *Source) ListNodeStates(context.Context) ([]string, error) {
+	return nil, s.use(func() error { return nil })
+}
+
 // SetHoles sets whether the source knows the holes of its disks.
 func (s *Source) SetHoles(known bool) {
 	s.mu.Lock()
