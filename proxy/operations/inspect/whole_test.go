@@ -89,8 +89,8 @@ func TestFileThatEndsBeforeItsDataIsPartial(t *testing.T) {
 	expectWhole(t, "last cluster reads as zeros", put(file, 2*sector+15, "\x01")[:4*sector], "")
 }
 
-// madeWide returns a qcow2 with clusters of one sector, whose first table comes last. The entries of this table name the
-// tables in turn. The last entry has its own table, which names one cluster at this offset.
+// madeWide returns a qcow2 with clusters of one sector, whose first table comes last. The entries of this table name
+// the tables in turn. The last entry has its own table, which names one cluster at this offset.
 func madeWide(entries, tables int, cluster uint64) []byte {
 	first := (tables + 2) * sector
 	b := put(madeQcow2(3, uint64(entries)*64*sector), first+entries*8-1, "\x00")

@@ -58,8 +58,9 @@ type Source interface {
 	// known. SaveReadOrder reports it.
 	ReadOrder(ctx context.Context, image Image) ([]uint32, error)
 	SaveReadOrder(ctx context.Context, image Image, blocks []uint32) error
-	// ListNodeStates asks a node for the names and states of the nodes. The question needs no store and no database.
-	ListNodeStates(ctx context.Context) ([]string, error)
+	// ListNodeStates returns texts that describe the running nodes, or none if no node answers. A node that has
+	// returned adds a text. The question needs no store.
+	ListNodeStates(ctx context.Context) []string
 }
 
 // Hold is the answer to a request for a hold.
@@ -420,13 +421,4 @@ func (n *Nodes) SaveReadOrder(ctx context.Context, image Image, blocks []uint32)
 	return n.ask(ctx, func(s *imageapi.Session, url string) error {
 		return s.SaveReadOrder(ctx, url, image.ID, blocks)
 	})
-}
-
-// ListNodeStates implements Source.
-func (n *Nodes) ListNodeStates(ctx context.Context) (members []string, err error) {
-	err = n.run(ctx, func(s *imageapi.Session, url string, _ *wait) (err error) {
-		members, err = s.ListNodeStates(ctx, url)
-		return err
-	})
-	return members, err
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/blake3"
 	"glimpse/cmd/glimpse/client/hostdisk"
 	"glimpse/cmd/glimpse/client/imageapi"
@@ -83,6 +84,35 @@ func (n *fakeNode) handler(id string, content []byte, others func() string) http
 		}
 	})
 	return mux
+}
+
+// The other nodes need some seconds to notice a crash.
+func TestNodeStatesShowWhichNodeAnswers(t *testing.T) {
+	content := newContent(4)
+	second := startNode(t, "b", content, func() string { return "" })
+	first := startNode(t, "a", content, func() string {
+		return fmt.Sprintf(`{"id":"b","zone":"z","api":%q}`, strings.TrimPrefix(second.URL, "http://"))
+	})
+	nodes := &hostdisk.Nodes{Login: func(ctx context.Context) (*imageapi.Session, error) {
+		s, err := imageapi.Open(ctx, imageapi.Login{Endpoint: first.URL, Token: "t"})
+		if err == nil {
+			t.Cleanup(s.Close)
+		}
+		return s, err
+	}}
+	t.Cleanup(nodes.Close)
+	openDisk(t, t.TempDir(), nodes)
+	list := func() string { return strings.Join(nodes.ListNodeStates(t.Context()), ",") + "," }
+	testkit.WaitUntil(t, "both nodes answer", func() bool { return strings.Contains(list(), second.URL+",") })
+	second.Close()
+	testkit.WaitUntil(t, "only the first node answers", func() bool {
+		states := list()
+		return strings.Contains(states, "b ,") && !strings.Contains(states, second.URL+",")
+	})
+	first.Close()
+	if states := list(); states != "," {
+		t.Errorf("without nodes: %s", states)
+	}
 }
 
 func TestReadsContinueWithAnotherNode(t *testing.T) {

@@ -119,31 +119,31 @@ func TestCachedBlockDoesNotQueueBehindWaitingReads(t *testing.T) {
 // wideSource is an awaySource whose image has thousands of regions. All its blocks have the same content.
 type wideSource struct {
 	*awaySource
-	members func(isDown bool) ([]string, error)
+	members func(isDown bool) []string
 }
 
-func (s wideSource) ListNodeStates(context.Context) ([]string, error) {
+func (s wideSource) ListNodeStates(context.Context) []string {
 	return s.members(s.isDown.Load())
 }
 
 // These functions answer the question for the nodes while the node with the cached blocks is down or up.
-func onlyNode(isDown bool) ([]string, error) {
+func onlyNode(isDown bool) []string {
 	if isDown {
-		return nil, disktest.ErrDown
+		return nil
 	}
-	return nil, nil
+	return []string{"a"}
 }
 
-func otherNode(isDown bool) ([]string, error) {
+func otherNode(isDown bool) []string {
 	if isDown {
-		return []string{"a"}, nil
+		return []string{"a"}
 	}
-	return []string{"a", "b"}, nil
+	return []string{"a", "b"}
 }
 
-func unawareNode(bool) ([]string, error) { return []string{"a", "b"}, nil }
+func unawareNode(bool) []string { return []string{"a", "b"} }
 
-func changingNodes(bool) ([]string, error) { return []string{time.Now().String()}, nil }
+func changingNodes(bool) []string { return []string{time.Now().String()} }
 
 func (wideSource) FindDisk(context.Context, string) (hostdisk.Image, error) {
 	return hostdisk.Image{ID: imageID, Size: 4 << 30}, nil
@@ -169,7 +169,7 @@ func TestCachedBlockPassesReadsOfManyRegions(t *testing.T) {
 	for name, c := range map[string]struct {
 		regions                  int
 		failAfter, restart, want time.Duration
-		members                  func(isDown bool) ([]string, error)
+		members                  func(isDown bool) []string
 	}{
 		"the store hangs":              {1000, 20 * time.Second, 0, time.Second, onlyNode},
 		"the node restarts":            {256, 30 * time.Millisecond, 10 * time.Second, time.Second, onlyNode},

@@ -53,8 +53,8 @@ func (s *Session) ServesDisks(ctx context.Context, base string) (bool, error) {
 	return false, err
 }
 
-// ListNodeStates returns a text with the id and the state for each node that the node at base knows. The list is empty if
-// the node answers, but hides the list.
+// ListNodeStates returns a text with the id and the state for each node that the node at base knows. The list is
+// empty if the node answers, but hides the list.
 func (s *Session) ListNodeStates(ctx context.Context, base string) (members []string, err error) {
 	type member struct{ ID, State string }
 	var list struct {

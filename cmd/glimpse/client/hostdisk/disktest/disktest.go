@@ -141,8 +141,9 @@ func (s *Source) SaveReadOrder(_ context.Context, image hostdisk.Image, blocks [
 }
 
 // ListNodeStates implements hostdisk.Source.
-func (s *Source) ListNodeStates(context.Context) ([]string, error) {
-	return nil, s.use(func() error { return nil })
+func (s *Source) ListNodeStates(context.Context) (states []string) {
+	_ = s.use(func() error { states = []string{"node"}; return nil }) // an outage leaves the list empty
+	return states
 }
 
 // SetHoles sets whether the source knows the holes of its disks.
