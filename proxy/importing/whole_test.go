@@ -3,6 +3,7 @@ package importing
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 	"strings"
 	"testing"
 
@@ -23,8 +24,11 @@ func (r qcow2Regions) Open(ctx context.Context, token image.Secret, _, _, _ stri
 func TestDownloadOfPartialDiskFails(t *testing.T) {
 	// The first table of this file comes last, so only the store can show the table with the first cluster.
 	whole := origintest.MakeQcow2([]byte(strings.Repeat("disk", 50_000)))
-	far := append([]byte(nil), whole...)
 	be := binary.BigEndian
+	first := whole[be.Uint64(whole[40:]):]
+	whole = slices.Concat(whole, make([]byte, 2*geometry.ChunkSize), first)
+	be.PutUint64(whole[40:], uint64(len(whole)-len(first)))
+	far := slices.Clone(whole)
 	be.PutUint64(far[uint32(be.Uint64(far[be.Uint64(far[40:]):])):], 1<<30)
 	for _, raw := range []string{"", "main"} {
 		for _, method := range []Method{WebDownload, GlanceDownload} {

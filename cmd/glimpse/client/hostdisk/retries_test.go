@@ -227,7 +227,10 @@ func TestCachedBlockPassesWaitingReadsAfterShortRestart(t *testing.T) {
 		source.isDown.Store(true)
 		time.AfterFunc(10*time.Millisecond, func() { source.isDown.Store(false) })
 		for i := range 256 {
-			reads.Go(func() { _, _ = d.ReadAt(ctx, make([]byte, 4096), int64(2048+i*16)*block) })
+			reads.Go(func() { // half of the regions are newer than the cached one
+				time.Sleep(time.Duration(i%2) * 8 * time.Millisecond)
+				_, _ = d.ReadAt(ctx, make([]byte, 4096), int64(2048+i*16)*block)
+			})
 		}
 		time.Sleep(5 * time.Millisecond)
 		began := time.Now()

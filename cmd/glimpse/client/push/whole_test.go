@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,7 +19,11 @@ import (
 func TestPushDeletesPartOfDiskThatServiceAccepts(t *testing.T) {
 	// The first table of this file comes last, so a stream can't show the table with the first cluster.
 	whole := origintest.MakeQcow2([]byte(strings.Repeat("disk", 50_000)))
-	far, be := bytes.Clone(whole), binary.BigEndian
+	be := binary.BigEndian
+	first := whole[be.Uint64(whole[40:]):]
+	whole = slices.Concat(whole, make([]byte, 2<<20), first)
+	be.PutUint64(whole[40:], uint64(len(whole)-len(first)))
+	far := slices.Clone(whole)
 	be.PutUint64(far[uint32(be.Uint64(far[be.Uint64(far[40:]):])):], 1<<30)
 	for name, file := range map[string][]byte{"whole": whole, "half": whole[:len(whole)/2], "far": far} {
 		for _, way := range []string{"pipe", "URL", "URL without ranges"} {
