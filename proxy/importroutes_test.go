@@ -68,7 +68,7 @@ func TestImportRequiresPermission(t *testing.T) {
 	if r := n.patch(adminToken, active, `[{"op": "replace", "path": "/visibility", "value": "public"}]`); r.code != 200 {
 		t.Fatalf("publish: %d %s", r.code, r.body)
 	}
-	if tasks := n.get("dan::", "/v2/images/"+active+"/tasks").decodeJSON(t)["tasks"].([]any); len(tasks) != 0 {
+	if tasks := n.get("dan::reader", "/v2/images/"+active+"/tasks").decodeJSON(t)["tasks"].([]any); len(tasks) != 0 {
 		t.Errorf("a caller without a project sees the tasks of a public image: %v", tasks)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"glimpse/proxy/direct"
 )
 
 func TestNodesAreSortedByDistance(t *testing.T) {
@@ -58,6 +60,22 @@ func TestPolicyDecidesWhoSeesNodes(t *testing.T) {
 		}
 		if r := n.get(adminToken, "/glimpse/v1/nodes"); r.code != 200 {
 			t.Errorf("%s is for admins, and an admin gets %d", rule, r.code)
+		}
+	}
+}
+
+func TestCallerWithoutProjectAndRoleSeesNoNodes(t *testing.T) {
+	n := newNode(t, func(c *Config) {
+		c.Nodes = func() (Node, []Node) { return Node{ID: "n0", API: "10.0.0.1:9292"}, nil }
+		c.Direct = direct.New(direct.Config{
+			Self: "n0", Nodes: func() []direct.Node { return nil }, Offer: func() direct.Offer { return direct.Offer{} },
+		})
+	})
+	for token, want := range map[string]int{"ann::": 403, "ann:p:other": 200, "ann::reader": 200, "ann::admin": 200} {
+		for _, path := range []string{"/glimpse/v1/nodes", "/glimpse/v1/direct-targets"} {
+			if r := n.get(token, path); r.code != want {
+				t.Errorf("%s gets %s: %d %s", token, path, r.code, r.body)
+			}
 		}
 	}
 }

@@ -198,7 +198,17 @@ func TestCallerWithoutProjectSeesOnlyPublicAndCommunityImages(t *testing.T) {
 		return nil
 	})
 	testkit.Must(t, err)
-	for _, token := range []string{"ann::", "ann::member,reader"} {
+	for _, query := range []string{"", "?visibility=community", "?visibility=all"} {
+		if r := n.get("ann::", "/v2/images"+query); r.code != 403 {
+			t.Errorf("a caller without a role gets the list %q: %d %s", query, r.code, r.body)
+		}
+	}
+	for name, id := range ids {
+		if r := n.get("ann::", "/v2/images/"+id); r.code != 404 {
+			t.Errorf("a caller without a role reads the %s image: %d", name, r.code)
+		}
+	}
+	for _, token := range []string{"ann::reader", "ann::member,reader"} {
 		page := n.get(token, "/v2/images")
 		if page.code != 200 || strings.Count(string(page.body), `"id"`) != 2 || strings.Contains(string(page.body), ids["private"]) {
 			t.Errorf("%s gets the list %d %s", token, page.code, page.body)

@@ -66,6 +66,11 @@ func listDirectTargets(r *request) error {
 	if r.server.cfg.Direct == nil {
 		return errResourceNotFound
 	}
+	// A redirect shows the same addresses to a project, whatever the rule says.
+	//mutate:false TestCallerWithoutProjectAndRoleSeesNoNodes
+	if err := r.checkPolicyOnTarget("list_nodes", nil); err != nil && r.caller.ProjectID == "" {
+		return err
+	}
 	r.http.Response.Header.Set("Cache-Control", "no-store")
 	return r.respondJSON(fasthttp.StatusOK, r.server.cfg.Direct.Preview(r.ctx, r.describeClient(direct.Download{})))
 }

@@ -17,14 +17,9 @@ const (
 	adminOrReaderShare = admin + " or (role:reader and (project_id:%(project_id)s or project_id:%(member_id)s))"
 	adminOrNamespace   = admin + " or (role:reader and (project_id:%(project_id)s or 'public':%(visibility)s))"
 	serviceRole        = "rule:service_api"
-
-	// unscoped lets callers without a project list and read the images for everybody. Their tokens may have no role.
-	unscoped     = " or project_id:None"
-	unscopedSees = unscoped + " and ('public':%(visibility)s or 'community':%(visibility)s)"
 )
 
-// Defaults returns the default rules by name. They are those of Glance, except that
-// callers without a project may list and read images, as they may before Glance 2023.1.
+// Defaults returns the default rules by name. They are those of Glance.
 func Defaults() map[string]string {
 	rules := map[string]string{
 		"default":          "",
@@ -32,8 +27,8 @@ func Defaults() map[string]string {
 		"service_api":      "role:service or role:admin",
 
 		"add_image":              admin + " or (role:member and project_id:%(project_id)s and project_id:%(owner)s)",
-		"get_image":              adminOrReaderSees + unscopedSees,
-		"get_images":             adminOrReader + unscoped,
+		"get_image":              adminOrReaderSees,
+		"get_images":             adminOrReader,
 		"download_image":         adminOrMemberSees,
 		"download_from_store":    adminOrMemberSees,
 		"get_image_location":     adminOrReader,
@@ -53,7 +48,8 @@ func Defaults() map[string]string {
 
 		"generate_image_temp_url": serviceRole,
 
-		"list_nodes": "", // only Glimpse has this rule
+		// Only Glimpse has this rule. Each user of Keystone can get a token without project and role.
+		"list_nodes": "not project_id:None or role:reader or role:member or role:service or " + admin,
 	}
 	for check, names := range map[string][]string{
 		adminOrMember: {
