@@ -60,8 +60,10 @@ tracing:
   sampling_ratio: 1%            # the share of the requests that are recorded
 
 auth:                           # who the caller is, and what the caller may do
-  mode: none                    # none | trusted-headers | keystone; how the node identifies the caller. With none,
-                                # every caller is an admin, so the API may listen only on loopback
+  mode: none                    # none | local | trusted-headers | keystone; how the node identifies the caller. With
+                                # none, every caller is an admin. With local, root, the node's user and its group are
+                                # admins, and other accounts are refused. With both, the API may listen only on
+                                # loopback
   trusted_headers:              # for the mode trusted-headers, see docs/configuration.md
     from: [127.0.0.0/8]         # networks of the proxies that set X-User-Id, X-Project-Id and X-Roles
   keystone:                     # for the mode keystone. The node logs in with username and password, or with an

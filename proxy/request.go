@@ -129,7 +129,7 @@ func (r *request) identify() (identity.Identity, error) {
 	defer r.transfer.Meter().Begin(meter.Keystone).End()
 	remote, _ := remoteAddr(r.http)
 	caller, err := r.server.cfg.Auth.Authenticate(r.ctx, identity.Request{
-		Token: r.header("X-Auth-Token"), ServiceToken: r.header("X-Service-Token"), Remote: remote,
+		Token: r.header("X-Auth-Token"), ServiceToken: r.header("X-Service-Token"), Remote: remote, Conn: r.http,
 		Headers: r.allHeaders, Method: string(r.http.Method()), Path: string(r.http.URI().PathOriginal()),
 	})
 	r.transfer.Update(func(t *history.Transfer) { t.Project, t.User = caller.ProjectID, caller.UserID })

@@ -34,6 +34,12 @@ type Host struct {
 	pid int
 }
 
+// NewHost starts a host whose only network is its loopback interface.
+func NewHost(t testing.TB) *Host {
+	t.Helper()
+	return newHost(t, "host", "127.0.0.1", t.TempDir())
+}
+
 func newHost(t testing.TB, name, ip, shared string) *Host {
 	t.Helper()
 	Need(t, "nsenter", "setpriv", "findmnt", "useradd", "ip", "ss", "curl", "bash")
@@ -60,12 +66,19 @@ func newHost(t testing.TB, name, ip, shared string) *Host {
 	if line, _ := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
 		t.Fatalf("the host %s has not started", name)
 	}
-	network, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", h.pid))
-	check(t, err)
-	h.Machine = Machine{&Namespace{network}, ip}
-	t.Cleanup(h.Close)
+	h.Machine = Machine{NamespaceOf(t, h.pid), ip}
 	h.WriteFile("/usr/local/sbin/systemctl", systemctlScript, 0o755)
 	return h
+}
+
+// NamespaceOf returns the network of a process, until the end of the test.
+func NamespaceOf(t testing.TB, pid int) *Namespace {
+	t.Helper()
+	network, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
+	check(t, err)
+	n := &Namespace{network}
+	t.Cleanup(n.Close)
+	return n
 }
 
 // TryShell runs commands as root, until one fails. It returns their output with their messages. env has the only

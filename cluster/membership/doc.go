@@ -13,6 +13,7 @@
 //     the later start.
 //   - Messages with another cluster label or an unknown key are counted and dropped. The log
 //     has at most one line a minute for each reason and address, so strangers can't fill it.
+//   - Without keys, other accounts of the machine can neither send nor receive gossip; see localTransport.
 //   - A trial has a label of its own, so nodes of all versions that are no trial drop its messages.
 //   - Gossip keys can be rotated without losing messages, if each step is done on all nodes
 //     before the next one. If a node was forgotten, Strangers names the other side on both sides.

@@ -23,6 +23,7 @@ const (
 	reasonDuplicateID
 	reasonOverrun
 	reasonInvalidMeta
+	reasonOtherAccount
 	reasonCount // number of reasons
 )
 
@@ -35,6 +36,7 @@ func (r rejectReason) String() string {
 		"another node has the same id",
 		"too many messages",
 		"invalid description of a node",
+		"another account of this machine",
 	}[r]
 }
 

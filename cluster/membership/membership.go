@@ -17,6 +17,7 @@ import (
 
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
+	"glimpse/registry/loopback"
 	"glimpse/registry/pause"
 )
 
@@ -49,6 +50,8 @@ type Config struct {
 	ListAddresses func(ctx context.Context) ([]string, error)
 	Profile       string // "": LAN
 	Log           *slog.Logger
+	// Guard keeps other accounts out if there is no Keyring. Bind must then be on loopback. May be nil.
+	Guard *loopback.Guard
 	// Transport replaces UDP and TCP. May be nil.
 	Transport memberlist.Transport
 
@@ -132,7 +135,15 @@ func New(c Config) (*Members, error) {
 	if m.coordinates, err = newCoordinates(); err != nil {
 		return nil, err
 	}
+	if c.Guard != nil && c.Keyring == "" {
+		if mc.Transport, err = newLocalTransport(m, mc); err != nil {
+			return nil, fmt.Errorf("gossip on %s: %w", c.Bind, err)
+		}
+	}
 	if m.gossip, err = memberlist.Create(mc); err != nil {
+		if local, ok := mc.Transport.(*localTransport); ok {
+			err = errors.Join(err, local.Shutdown())
+		}
 		return nil, fmt.Errorf("gossip on %s: %w", c.Bind, err)
 	}
 	m.mu.Lock()

@@ -41,7 +41,8 @@
 //   - After three failures in a row, the client skips a peer for Cooldown.
 //   - With certificates, each connection belongs to a node of this cluster (package ca),
 //     and a message must come from the node that its certificate names. Without
-//     certificates, both sides accept only loopback addresses.
+//     certificates, both sides accept only loopback addresses, and the node adds a check of the account (package
+//     loopback).
 //   - Connections, requests, headers and the memory for a frame are bounded before
 //     anything is allocated.
 //   - When a client disconnects, the context of its request ends. The server uses net/http,

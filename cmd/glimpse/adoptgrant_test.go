@@ -74,6 +74,8 @@ func TestTrialGetsNoAccess(t *testing.T) {
 func TestJoinReplacesOnlyTheExampleOfThePackage(t *testing.T) {
 	example, err := os.ReadFile("../packages/glimpse.yaml")
 	testkit.Must(t, err)
+	earlier, err := os.ReadFile("testdata/earlier-package.yaml")
+	testkit.Must(t, err)
 	prepareInviter(t, unreachableDatabase)
 	defer func(former string) { packageExample = former }(packageExample)
 	packageExample = "example.yaml"
@@ -81,10 +83,12 @@ func TestJoinReplacesOnlyTheExampleOfThePackage(t *testing.T) {
 	wantCommand(t, "cluster invite n1 --config source.yaml", 0, "")
 	testkit.Must(t, os.WriteFile("one/glimpse.yaml", slices.Concat(example, []byte("# changed\n")), 0o600))
 	wantCommand(t, joinLine("n1.invitation", "one")+" --no-connect", 2, "--force")
-	earlier := strings.Replace(string(example), "docs/keys.md", "docs/configuration.md", 1)
-	testkit.Must(t, os.WriteFile("earlier.yaml", []byte(earlier), 0o600))
-	if !isPackageExample("earlier.yaml") {
-		t.Error("the example of an earlier package counts as the operator's file")
+	for _, page := range []string{"docs/keys.md", "docs/configuration.md"} {
+		text := strings.Replace(string(earlier), "docs/keys.md", page, 1)
+		testkit.Must(t, os.WriteFile("earlier.yaml", []byte(text), 0o600))
+		if !isPackageExample("earlier.yaml") {
+			t.Errorf("the example of an earlier package, which names %s, counts as the operator's file", page)
+		}
 	}
 	testkit.Must(t, os.WriteFile("one/glimpse.yaml", example, 0o600))
 	wantCommand(t, joinLine("n1.invitation", "one")+" --no-connect", 0, "for the node n1")

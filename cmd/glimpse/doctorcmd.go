@@ -107,7 +107,7 @@ func (c doctorCmd) examineNode(ctx context.Context, awaitOthers func()) (r docto
 			r.Find(doctor.Incomplete, "", fmt.Sprintf("the node has not finished its tests (%v)", err), "read its log, and try another node")
 		}
 		return r, nil
-	case c.At != "":
+	case c.At != "", errors.As(err, new(opsapi.Refusal)):
 		return r, err
 	case errors.Is(err, opsapi.ErrUnknownCommand):
 		addFormerStatus(ctx, client, &r)

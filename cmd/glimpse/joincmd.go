@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -42,14 +43,20 @@ type clusterJoinCmd struct {
 // packageExample is the configuration that the packages install. Tests change the path.
 var packageExample = "/usr/share/glimpse/glimpse.yaml"
 
+// earlierExamples are the SHA-256 hashes of the configurations of earlier packages. An upgrade leaves such a file in
+// place.
+var earlierExamples = []string{
+	"b0b8d7cb4b492f6674f1670b6907671276c7f6d3cf6eae8902ce342b17520af4",
+	"953dfa63c251ec79a2e0c95ac35b775195b3b022c489ab6ad45a31c485400bc4",
+}
+
 // isPackageExample reports whether a file contains nothing of the operator.
 func isPackageExample(file string) bool {
 	example, exampleErr := os.ReadFile(packageExample)
 	text, err := os.ReadFile(file)
-	// An upgrade leaves the example of an earlier package in place, whose comment names another page.
-	text = bytes.Replace(text, []byte("docs/configuration.md beside"), []byte("docs/keys.md beside"), 1)
+	isEarlier := slices.Contains(earlierExamples, fmt.Sprintf("%x", sha256.Sum256(text)))
 	//mutate:replace TestJoinReplacesOnlyTheExampleOfThePackage bytes.Equal(text, example) => bytes.HasPrefix(text, example)
-	return exampleErr == nil && err == nil && bytes.Equal(text, example)
+	return exampleErr == nil && err == nil && (isEarlier || bytes.Equal(text, example))
 }
 
 // Run replaces nothing before the invitation is accepted, and writes the configuration last. After a failure, the same

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"strings"
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/registry/loopback"
 )
 
 const (
@@ -31,7 +33,11 @@ func (f apiFlags) openSession(ctx context.Context) (*imageapi.Session, error) {
 		return nil, err
 	}
 	endpoint := "http://" + address.String()
-	if s = openLocalNode(ctx, endpoint); s == nil {
+	s, refusal := openLocalNode(ctx, endpoint)
+	if refusal != nil {
+		return nil, refusal
+	}
+	if s == nil {
 		return nil, fmt.Errorf("%w. Or start a node on %s: glimpse serve", err, address)
 	}
 	f.printStatus("no login is set: using the node at %s", endpoint)
@@ -39,16 +45,20 @@ func (f apiFlags) openSession(ctx context.Context) (*imageapi.Session, error) {
 }
 
 // openLocalNode returns nil unless Glimpse answers without a token. So a forgotten login stays an error beside a Glance.
-func openLocalNode(ctx context.Context, endpoint string) *imageapi.Session {
+// The error is that of a node that refuses this account.
+func openLocalNode(ctx context.Context, endpoint string) (*imageapi.Session, error) {
 	s, err := imageapi.Open(ctx, imageapi.Login{Endpoint: endpoint})
-	if err != nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, localNodeTimeout)
-	defer cancel()
-	if isGlimpse, _ := s.ServesDisks(ctx, endpoint); !isGlimpse { // each error means that there is no such node
+	if err == nil {
+		ctx, cancel := context.WithTimeout(ctx, localNodeTimeout)
+		defer cancel()
+		var isGlimpse bool
+		if isGlimpse, err = s.ServesDisks(ctx, endpoint); isGlimpse {
+			return s, nil
+		}
 		s.Close()
-		return nil
 	}
-	return s
+	if err != nil && strings.Contains(err.Error(), loopback.Served) {
+		return nil, err
+	}
+	return nil, nil // each other error means that there is no such node
 }

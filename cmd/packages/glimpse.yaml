@@ -1,5 +1,5 @@
-# Configuration of this Glimpse node. It works as it is: the Image API answers on this machine only, every
-# caller is an administrator, and images are kept in /var/lib/glimpse/images.
+# Configuration of this Glimpse node. It works as it is: the Image API answers on this machine only, and
+# images are kept in /var/lib/glimpse/images.
 #
 # To replace a Glance, convert its configuration: see /usr/share/doc/glimpse/docs/adopting.md
 #
@@ -15,7 +15,8 @@ listen:
   ops: 127.0.0.1:9294           # status page, metrics, health and the commands for operators
 
 auth:
-  mode: none                    # keystone, for a cloud
+  # local: only root and the group glimpse have access. none: every account is an admin. keystone: for a cloud
+  mode: local
   # keystone:
   #   auth_url: http://127.0.0.1:5000/v3
   #   username: glance

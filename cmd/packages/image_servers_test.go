@@ -113,6 +113,10 @@ func TestContainerImageServesAsNormalUser(t *testing.T) {
 	if c.User != "42415:42415" || c.Labels["org.opencontainers.image.version"] != version {
 		t.Errorf("%+v", c)
 	}
+	config, err := os.ReadFile(filepath.Join(root, "etc/glimpse/glimpse.yaml"))
+	if !bytes.Contains(config, []byte("\n  mode: none\n")) {
+		t.Errorf("the container refuses the accounts of its host: %v\n%s", err, config)
+	}
 	var env []string
 	for _, name := range []string{"API", "OPS"} {
 		port, err := testenv.FreePort()

@@ -1,5 +1,6 @@
 // Package identity authenticates the callers of the Image API. Keystone validates tokens with an OpenStack Identity service.
-// TrustedHeaders accepts the headers of a front proxy that has authenticated the caller. None treats every caller as an admin.
+// TrustedHeaders accepts the headers of a front proxy that has authenticated the caller. None treats every caller as
+// an admin, and Local only some accounts of the machine.
 //
 // KeystoneAuth.Authenticate looks for the token in the cache of its validator. If it is not there, the validator starts a
 // validation, for which all requests with the same token wait. WatchLogin checks the login of the service user in the

@@ -3,6 +3,7 @@ package identity
 import (
 	"context"
 	"iter"
+	"net"
 	"net/netip"
 	"time"
 )
@@ -19,7 +20,7 @@ type Identity struct {
 	Service                Service
 	SystemScope            string    // "all" for a system-scoped token, else ""; the Image API then returns 403
 	NotAdminProject        bool      // true: Keystone has an admin project, and the token is for another project
-	Anonymous              bool      // true: mode none, every caller is an admin without a project
+	Anonymous              bool      // true: mode none or local, the caller is an admin without a project
 	Restricted             bool      // true: the token is from an application credential with access rules
 	Expires                time.Time // a valid service token makes a user's token valid until it expires itself
 }
@@ -32,12 +33,20 @@ type Request struct {
 	Token        string
 	ServiceToken string
 	Remote       netip.Addr
+	Conn         Ends                      // for the mode local
 	Headers      iter.Seq2[string, string] // copies of all headers, for the mode trusted-headers
 	Method, Path string                    // for the access rules of application credentials
 }
 
+// Ends are the two addresses of a connection.
+type Ends interface {
+	LocalAddr() net.Addr
+	RemoteAddr() net.Addr
+}
+
 // Authenticator identifies the caller of a request. Its errors are image.Unauthenticated for a missing, invalid or
-// expired token, and image.Unavailable if the token can't be validated now.
+// expired token, image.Forbidden for an account without access, and image.Unavailable if the caller can't be checked
+// now.
 type Authenticator interface {
 	Authenticate(ctx context.Context, r Request) (Identity, error)
 	// Challenge returns the WWW-Authenticate header of a 401 response, or "".

@@ -153,8 +153,9 @@ type Tracing struct {
 
 // Auth configures authentication and the policy.
 type Auth struct {
-	// how the node identifies the caller. With none, every caller is an admin, so the API may listen only on loopback
-	Mode  string `yaml:"mode" default:"none" oneof:"none|trusted-headers|keystone"`
+	// how the node identifies the caller. With none, every caller is an admin. With local, root, the node's user and its
+	// group are admins, and other accounts are refused. With both, the API may listen only on loopback
+	Mode  string `yaml:"mode" default:"none" oneof:"none|local|trusted-headers|keystone"`
 	Force bool   `yaml:"force" rare:"true"` // true: allow the mode none on other addresses than loopback
 	// for the mode trusted-headers, see docs/configuration.md#authentication-by-a-proxy
 	TrustedHeaders TrustedHeaders `yaml:"trusted_headers"`

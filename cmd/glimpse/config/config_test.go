@@ -53,6 +53,16 @@ func TestFlagsOverrideEnvironmentAndFile(t *testing.T) {
 	}
 }
 
+func TestModeLocalNeedsLoopbackExceptInFrontOfImageService(t *testing.T) {
+	sets := []string{"auth.mode=local", "auth.force=true", "listen.api=0.0.0.0:9292"}
+	if _, err := Load("", nil, sets); err == nil || !strings.Contains(err.Error(), "auth.mode") {
+		t.Errorf("got %v", err)
+	}
+	if c, err := Load("", nil, append(sets, "registry.url=http://127.0.0.1:1")); err != nil || c.Auth.Mode != "none" {
+		t.Errorf("in front of an Image service: mode %q, %v", c.Auth.Mode, err)
+	}
+}
+
 func TestUnsafeSettingsAreRejected(t *testing.T) {
 	for name, c := range map[string]struct{ set, want string }{
 		"mode none on a public address":     {"listen.api=0.0.0.0:9292", "auth.mode"},

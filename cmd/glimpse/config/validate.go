@@ -61,9 +61,13 @@ func (c *Config) validate() error {
 
 func (c *Config) validateListen(bad func(key, format string, args ...any)) {
 	c.validateOps(bad)
-	//mutate:false TestUnsafeSettingsAreRejected
 	//mutate:replace cmd/glimpse/node.TestUnsafeAccessPreventsStart !IsLoopback(c.Listen.TLS.Address) => false
-	if c.Auth.Mode == "none" && !c.Auth.Force && c.Registry.Upstream == "" && (!IsLoopback(c.Listen.API) || c.Listen.TLS.Address != "" && !IsLoopback(c.Listen.TLS.Address)) {
+	isOnNetwork := !IsLoopback(c.Listen.API) || c.Listen.TLS.Address != "" && !IsLoopback(c.Listen.TLS.Address)
+	if c.Auth.Mode == "local" && isOnNetwork {
+		bad("auth.mode", "the mode local serves only accounts of this machine; use the mode keystone or a loopback address")
+	}
+	//mutate:false TestUnsafeSettingsAreRejected
+	if c.Auth.Mode == "none" && !c.Auth.Force && c.Registry.Upstream == "" && isOnNetwork {
 		bad("auth.mode", "with the mode none, every client is an administrator; use another mode or a loopback address, or set auth.force: true")
 	}
 	if c.Auth.Mode == "trusted-headers" && len(c.Auth.TrustedHeaders.From) == 0 {
@@ -376,6 +380,9 @@ func (c *Config) useUpstream() {
 	}
 	c.Registry.Upstream, c.Registry.URL = strings.TrimRight(address, "/"), "sqlite:upstream.db"
 	c.DefaultStore, c.Stores = "", nil
+	if c.Auth.Mode == "local" { // the packages set it, but here the Image service decides about callers
+		c.Auth.Mode = "none"
+	}
 }
 
 func (c *Config) validateUpstream(bad func(key, format string, args ...any)) {

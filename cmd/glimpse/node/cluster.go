@@ -30,6 +30,8 @@ import (
 	"glimpse/proxy/delivery"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
+	"glimpse/registry/dial"
+	"glimpse/registry/loopback"
 
 	"golang.org/x/time/rate"
 )
@@ -181,6 +183,15 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 	if err != nil {
 		return fmt.Errorf("listen.peer: %w", err)
 	}
+	var dialPeer func(context.Context, string, string) (net.Conn, error)
+	//mutate:false cmd/tests/systest.TestOtherAccountsCannotUseClusterWithoutKeys
+	if cl.identity == nil { // without certificates, the account of the other side decides
+		guard := loopback.NewGuard()
+		ln = guard.Protect(ln, n.log)
+		dialPeer = func(ctx context.Context, _, address string) (net.Conn, error) {
+			return guard.Dial(ctx, dial.Dialer{}.DialContext, address)
+		}
+	}
 	cl.toPeers = delivery.New(delivery.Config{MaxPause: peerPause, MaxKept: c.Limits.MaxPaused})
 	cl.listener = cl.toPeers.Track(ln, cl.identity != nil)
 	n.onClose(func(context.Context) error { return ignoreClosed(cl.listener.Close()) })
@@ -193,6 +204,7 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 		Trial: c.Trial,
 		Self:  id, Identity: cl.identity, Log: n.log, StallTimeout: pace.stall, ConnectTimeout: pace.connect, Compress: func(n placement.Node) bool { return n.Zone != c.Node.Zone },
 		OverWAN:  c.Cluster.Profile == "wan" || c.Cluster.Edge,
+		Dial:     dialPeer,
 		DialEdge: func(ctx context.Context, n placement.Node) (net.Conn, bool, error) { return cl.edges.DialEdge(ctx, n) },
 	})
 	n.onClose(func(context.Context) error { cl.peers.Close(); return nil })
@@ -284,6 +296,8 @@ func (n *Node) joinCluster(ctx context.Context) error {
 		Self:  describeSelf(c, id, epoch), Bind: c.Listen.Gossip, Advertise: c.Cluster.Advertise.Gossip, Label: gossipLabel(c),
 		//mutate:replace TestConfiguredSecretsProtectConnectionsBetweenNodes Keyring: c.Cluster.KeyringFile, =>
 		Keyring: c.Cluster.KeyringFile, Join: c.Cluster.Join, ListAddresses: listAddresses, Profile: c.Cluster.Profile, Log: n.log,
+		//mutate:replace cmd/tests/systest.TestOtherAccountsCannotUseClusterWithoutKeys loopback.NewGuard() => nil
+		Guard: loopback.NewGuard(),
 	})
 	if err != nil {
 		return fmt.Errorf("cluster: %w", err)

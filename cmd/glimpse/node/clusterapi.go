@@ -53,7 +53,7 @@ func (n *Node) registerClusterCommands(mux *http.ServeMux) {
 	})
 }
 
-// rejectForeignRequest refuses forms of web pages, which can't have the content type of JSON. See also withoutWebPages.
+// rejectForeignRequest refuses forms of web pages, which can't have the content type of JSON. See also onlyOperators.
 func rejectForeignRequest(w http.ResponseWriter, r *http.Request) bool {
 	if r.Header.Get("Content-Type") == "application/json" {
 		return false

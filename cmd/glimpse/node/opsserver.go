@@ -9,7 +9,9 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -18,9 +20,11 @@ import (
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/internal/listen"
 	"glimpse/cmd/glimpse/unixsocket"
+	"glimpse/proxy"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/origin"
 	"glimpse/registry/dial"
+	"glimpse/registry/loopback"
 	"glimpse/registry/periodic"
 	"glimpse/registry/sqlstore"
 
@@ -29,8 +33,8 @@ import (
 	"golang.org/x/net/netutil"
 )
 
-// opsServer serves the operator API: metrics, health checks, profiles and commands. Every client has full access. So the
-// address is on loopback, the listener is a Unix socket with few users, or clients need a certificate.
+// opsServer serves the operator API: metrics, health checks, profiles and commands. Its clients have full access. So
+// the listener is on loopback or a Unix socket, for few accounts, or clients need a certificate.
 type opsServer struct {
 	http *http.Server
 	ln   net.Listener
@@ -57,7 +61,39 @@ func newOpsServer(ctx context.Context, c config.Config, reg *prometheus.Registry
 	if err != nil {
 		return nil, fmt.Errorf("listen.ops: %w", err)
 	}
-	return &opsServer{ln: listen.Retrying(ln, log), cert: cert, http: newOpsHTTPServer(withoutWebPages(newHostGuard(c), mux), log)}, nil
+	guarded := onlyOperators(newHostGuard(c), loopback.NewGuard(), mux)
+	return &opsServer{ln: listen.Retrying(ln, log), cert: cert, http: newOpsHTTPServer(guarded, log)}, nil
+}
+
+// onlyOperators refuses other accounts and web pages, because the operator API has secrets and accepts commands.
+// Metrics and health checks are public. A Unix socket and TLS have admitted only operators, and browsers can't
+// connect to them.
+func onlyOperators(hosts proxy.HostGuard, accounts *loopback.Guard, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
+		isPublic := slices.Contains([]string{"/metrics", "/livez", "/healthz", "/readyz"}, r.URL.Path)
+		if isPublic || r.TLS != nil || local != nil && local.Network() == "unix" {
+			next.ServeHTTP(w, r)
+			return
+		}
+		remote, _ := netip.ParseAddrPort(r.RemoteAddr) // the guard refuses an invalid address
+		//mutate:false cmd/tests/systest.TestOperatorAPIServesOnlyOperators
+		if err := accounts.CheckClient(r.Context(), local, net.TCPAddrFromAddrPort(remote)); err != nil {
+			code := http.StatusServiceUnavailable
+			if _, ok := errors.AsType[*loopback.Refusal](err); ok {
+				code = http.StatusForbidden
+			}
+			http.Error(w, err.Error(), code)
+			return
+		}
+		//mutate:false TestOpsServerRefusesWebPages
+		if !hosts.Accepts(r.Host, r.Header.Values, nil) {
+			http.Error(w, "the operator API refuses foreign web pages, and browsers with an unknown host name: "+
+				"use 127.0.0.1 or localhost as host, or add the name to listen.allowed_hosts", http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 func newOpsHTTPServer(h http.Handler, log *slog.Logger) *http.Server {

@@ -101,6 +101,9 @@ func openAuth(ctx context.Context, c config.Config, log *slog.Logger) (identity.
 	case "trusted-headers":
 		//mutate:replace TestIdentityHeadersCountOnlyFromConfiguredProxies c.Auth.TrustedHeaders.From => trustedProxies(c)
 		return identity.TrustedHeaders(c.Auth.TrustedHeaders.From), nil
+	case "local":
+		//mutate:replace cmd/tests/systest.TestPackagedConfigurationServesOnlyOperators identity.Local() => identity.None()
+		return identity.Local(), nil
 	}
 	return identity.None(), nil
 }
@@ -196,23 +199,4 @@ func apiHostGuard(c config.Config) *proxy.HostGuard {
 	g := newHostGuard(c)
 	g.BehindProxy = c.Auth.Mode == "trusted-headers"
 	return &g
-}
-
-// withoutWebPages refuses requests of web pages to the operator API, which has secrets and accepts commands. For Unix
-// sockets and TLS connections, the host does not matter: browsers can't connect. Metrics and health checks are public.
-func withoutWebPages(g proxy.HostGuard, next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch r.URL.Path {
-		case "/metrics", "/livez", "/healthz", "/readyz":
-			next.ServeHTTP(w, r)
-			return
-		}
-		local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
-		//mutate:true TestOpsServerRefusesWebPages
-		if r.TLS != nil || local != nil && local.Network() == "unix" || g.Accepts(r.Host, r.Header.Values, nil) {
-			next.ServeHTTP(w, r)
-			return
-		}
-		http.Error(w, "the operator API refuses foreign web pages, and browsers with an unknown host name: use 127.0.0.1 or localhost as host, or add the name to listen.allowed_hosts", http.StatusForbidden)
-	})
 }

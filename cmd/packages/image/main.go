@@ -61,6 +61,8 @@ func writeImage(binary, target string) error {
 	if err != nil {
 		return err
 	}
+	// The accounts of the host are unknown in a container, and can't join its group.
+	config = bytes.Replace(config, []byte("\n  mode: local\n"), []byte("\n  mode: none\n"), 1)
 	img, err := buildImage(created, [][]file{systemFiles(config), {{name: "usr/bin/glimpse", mode: 0o755, data: program}}})
 	if err != nil {
 		return err

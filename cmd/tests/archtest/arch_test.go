@@ -89,6 +89,7 @@ var allowed = map[string][]string{
 	"registry/advice":           {},
 	"registry/ask":              {},
 	"registry/dial":             {},
+	"registry/loopback":         {},
 	"registry/pause":            {},
 	"registry/pemfile":          {},
 	"registry/configparser":     {},
@@ -138,7 +139,7 @@ var allowed = map[string][]string{
 var fileFormats = []string{"proxy/operations/inspect", "proxy/importing/unpack", "proxy/rawdisk", "proxy/rawdisk/holes"}
 
 // everywhere lists the packages that every package may import.
-var everywhere = []string{"registry/advice", "registry/ask", "registry/dial", "registry/meter", "registry/pause", "registry/pemfile", "registry/configparser", "cachestore/lossy", "registry/settings", "cachestore/vfs/gate"}
+var everywhere = []string{"registry/advice", "registry/ask", "registry/dial", "registry/loopback", "registry/meter", "registry/pause", "registry/pemfile", "registry/configparser", "cachestore/lossy", "registry/settings", "cachestore/vfs/gate"}
 
 // standard lists packages that may import only the standard library.
 var standard = []string{"registry/secret", "registry/pause", "registry/pemfile", "registry/configparser", "registry/image", "cachestore/chunk", "cachestore/evict", "cluster/ca", "proxy/policy", "proxy/jsonpatch", "proxy/operations/inspect", "proxy/view"}

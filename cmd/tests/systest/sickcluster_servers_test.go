@@ -97,11 +97,11 @@ func newSickCluster(t *testing.T, cell sickCell, upstream *sickUpstream) *sickCl
 }
 
 func (c *sickCluster) addNodes() {
-	store, join := c.t.TempDir(), ""
+	store, join, keys := c.t.TempDir(), "", proxiedGossipKeys(c.t)
 	for i := range 3 {
 		name := fmt.Sprint("n", i+1)
 		n := &sickNode{t: c.t, cache: c.t.TempDir(), proxies: map[string]*faultyProxy{}}
-		n.Node = testenv.NewGlimpse(c.t, testenv.MemberSettings(c.t, name, c.registry, join, store)...)
+		n.Node = testenv.NewGlimpse(c.t, append(testenv.MemberSettings(c.t, name, c.registry, join, store), keys)...)
 		n.network = n.Isolate()
 		n.sickClient = sickClient{name, n.URL(""), &http.Client{Transport: &http.Transport{DialContext: n.dial, DisableKeepAlives: true}}}
 		c.nodes, join = append(c.nodes, n), settingOf(n.Node, "listen.gossip")

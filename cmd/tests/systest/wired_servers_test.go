@@ -12,6 +12,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
+	"glimpse/cluster/membership"
 )
 
 // isolatedNode is a node whose connections to other nodes and to its database can be
@@ -25,7 +26,7 @@ type isolatedNode struct {
 // startIsolatedNodes starts one node for each database. The settings apply to all nodes.
 func startIsolatedNodes(t *testing.T, dsns []string, sets ...string) (nodes []*isolatedNode) {
 	t.Helper()
-	images, join := t.TempDir(), ""
+	images, join, keys := t.TempDir(), "", proxiedGossipKeys(t)
 	for i, dsn := range dsns {
 		w := &isolatedNode{}
 		var url string
@@ -35,6 +36,7 @@ func startIsolatedNodes(t *testing.T, dsns []string, sets ...string) (nodes []*i
 		w.peer = newFaultyProxy(t, listens(0, "listen.peer"))
 		w.gossip, w.packets = newGossipProxy(t, listens(1, "listen.gossip"))
 		own = append(own, "cluster.advertise.peer="+w.peer.ln.Addr().String(), "cluster.advertise.gossip="+w.gossip.ln.Addr().String())
+		own = append(own, keys)
 		if join == "" {
 			join = w.gossip.ln.Addr().String()
 		}
@@ -56,6 +58,12 @@ func plain(nodes []*isolatedNode) (all []*testenv.Node) {
 func (w *isolatedNode) cutGossip(cut bool) {
 	w.packets.cut.Store(cut)
 	w.gossip.setCut(cut)
+}
+
+// proxiedGossipKeys returns a setting for all nodes of a cluster. Without keys, a node ignores the packets of a
+// udpProxy.
+func proxiedGossipKeys(t testing.TB) string {
+	return "cluster.keyring_file=" + testkit.TempFile(t, []byte(membership.NewKey()))
 }
 
 // udpProxy forwards gossip messages over UDP in one direction. Responses go directly to the

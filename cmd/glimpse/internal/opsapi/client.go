@@ -27,6 +27,11 @@ const (
 // ErrUnknownCommand is the answer of an earlier version, or of the other kind of node.
 var ErrUnknownCommand = errors.New("the version or the kind of the node does not support this command")
 
+// Refusal is the answer of a running node that does not serve the caller. Its text says how to get access.
+type Refusal string
+
+func (r Refusal) Error() string { return string(r) }
+
 // Credentials are the PEM files for the operator API of a node on another machine.
 type Credentials struct {
 	CA         string // of the node's certificate; "": the CAs of the system
@@ -135,6 +140,9 @@ func (c *Client) callWithin(ctx context.Context, limit time.Duration, method, pa
 	}
 	if resp.StatusCode == http.StatusMultipleChoices { // the list of versions, which an Image API sends for unknown paths
 		return fmt.Errorf("%s is an Image API; use the address in listen.ops, by default port 9294", req.URL.Host)
+	}
+	if resp.StatusCode == http.StatusForbidden {
+		return Refusal(bytes.TrimSpace(b))
 	}
 	if resp.StatusCode != http.StatusOK {
 		return errors.New(strings.TrimSpace(string(b)))
