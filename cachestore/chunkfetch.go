@@ -70,8 +70,8 @@ type chunkRange struct {
 type sendRule uint8
 
 const (
-	// afterCheckIfPossible is for clients. A client keeps the bytes of a cut response, and asks only for the rest. Without
-	// a digest, waiting would prove nothing.
+	// afterCheckIfPossible is for clients. A client keeps the bytes of a cut response, and asks only for the rest.
+	// Without a digest, waiting would prove nothing.
 	afterCheckIfPossible sendRule = iota
 	// whileArriving is for receivers that check the data themselves, or discard it after an error.
 	whileArriving

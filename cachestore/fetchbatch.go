@@ -196,8 +196,8 @@ func (d *fetchDigest) sum(data []byte) chunk.Digest {
 	return d.hasher.Sum256()
 }
 
-// refetchChunk fetches a chunk again after a wrong attempt, from other nodes than badNodes first. Readers wait until the
-// new bytes are verified. claimed is the digest that came with the first attempt.
+// refetchChunk fetches a chunk again after a wrong attempt, from other nodes than badNodes first. Readers wait until
+// the new bytes are verified. claimed is the digest that came with the first attempt.
 //
 // If a reader has got bytes of the first attempt, the second one needs another buffer, and fails if none is free. The
 // difference between both attempts then decides which responses can continue.
