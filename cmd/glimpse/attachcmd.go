@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"os"
 	"os/user"
@@ -101,6 +102,9 @@ func (c attachCmd) Run(ctx context.Context, out io.Writer) error {
 			return err
 		}
 		defer store.Close()
+		if err := store.RemoveDamaged(id); err != nil {
+			return err
+		}
 		disk, err := store.OpenImage(ctx, id)
 		if errors.Is(err, hostdisk.ErrNoDisk) {
 			disk, err = openLater(ctx, store, nodes, id, err, log)
@@ -125,8 +129,24 @@ func (c attachCmd) Run(ctx context.Context, out io.Writer) error {
 			return errors.Join(err, ln.Close())
 		}
 		notifySystemd(ctx, "READY=1")
-		return nbd.Export{Name: id, Disk: disk, Log: log}.Serve(ctx, ln)
+		return nbd.Export{Name: id, Disk: disk, Log: log}.Serve(ctx, soundListener{ln, disk})
 	})
+}
+
+// soundListener lets no new guest connect after the image of its disk has proved damaged.
+type soundListener struct {
+	net.Listener
+	disk *hostdisk.Disk
+}
+
+func (l soundListener) Accept() (net.Conn, error) {
+	for {
+		c, err := l.Listener.Accept()
+		if err != nil || !l.disk.IsDamaged() {
+			return c, err
+		}
+		_ = c.Close() // the log has the reason
+	}
 }
 
 func (f apiFlags) diskNodes(log *slog.Logger) (*hostdisk.Nodes, error) {
@@ -170,10 +190,11 @@ func (h permittedHolds) Hold(ctx context.Context, image hostdisk.Image) (hostdis
 	return hold, err
 }
 
-// copyInterval is the time between two questions whether a node has copied an image.
-const copyInterval = 2 * time.Second
+// checkInterval is the time between two questions whether a node has checked an image.
+const checkInterval = 2 * time.Second
 
-// openLater opens a disk that the nodes have refused with err. A node without a database must first copy the image.
+// openLater opens a disk that the nodes have refused with err. A node must first compare the image with its hash,
+// and a node without a database copies the image for that.
 func openLater(ctx context.Context, store *hostdisk.Store, nodes *hostdisk.Nodes, id string, err error, log *slog.Logger) (*hostdisk.Disk, error) {
 	reason := error(nil)
 	if !imageapi.IsConflict(err) {
@@ -187,10 +208,10 @@ func openLater(ctx context.Context, store *hostdisk.Store, nodes *hostdisk.Nodes
 		case !imageapi.IsConflict(err):
 			return nil, cmp.Or(reason, err)
 		case !logged:
-			log.Info("the command waits until a node has copied the image")
+			log.Info("the command waits until a node has read the whole image and has checked its hash")
 			logged = true
 		}
-		if err := pause.For(ctx, copyInterval); err != nil {
+		if err := pause.For(ctx, checkInterval); err != nil {
 			return nil, err
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"glimpse/cmd/glimpse/client/pull"
 	"glimpse/cmd/glimpse/usertext"
 	"glimpse/proxy/importing/unpack"
+	"glimpse/registry/pause"
 
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
@@ -185,7 +186,7 @@ func (c pullCmd) showProgress(p *pull.Config, b *progressbar.ProgressBar) {
 func (c pullCmd) selectData(ctx context.Context, p *pull.Config) error {
 	m := p.Image
 	if c.Raw {
-		size, etag, err := p.Session.ShowDisk(ctx, p.Session.Endpoint, m.ID)
+		size, etag, err := c.showCheckedDisk(ctx, p)
 		isRaw := m.DiskFormat != nil && *m.DiskFormat == "raw"
 		if isRaw && imageapi.MayLackExtension(err) {
 			err = c.checkIsRaw(ctx, p)
@@ -209,6 +210,21 @@ func (c pullCmd) selectData(ctx context.Context, p *pull.Config) error {
 		c.printStatus("manifest not available, downloading in a single stream: %v", p.ManifestErr)
 	}
 	return nil
+}
+
+// showCheckedDisk is ShowDisk, but waits while a node compares the image with its hash.
+func (c pullCmd) showCheckedDisk(ctx context.Context, p *pull.Config) (size int64, etag string, err error) {
+	for isFirst := true; ; isFirst = false {
+		if size, etag, err = p.Session.ShowDisk(ctx, p.Session.Endpoint, p.Image.ID); !imageapi.IsConflict(err) {
+			return size, etag, err
+		}
+		if isFirst {
+			c.printStatus("waiting until a node has read the whole image and has checked its hash")
+		}
+		if err := pause.For(ctx, checkInterval); err != nil {
+			return 0, "", err
+		}
+	}
 }
 
 // checkIsRaw replaces the check of a node. Services accept each file as raw, but a guest can't boot from each.

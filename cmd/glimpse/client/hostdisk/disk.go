@@ -28,6 +28,7 @@ type Disk struct {
 	tasks    sync.WaitGroup
 	created  bool        // by this process
 	complete atomic.Bool // all blocks are stored
+	damaged  atomic.Bool // see awaitVerdict
 
 	incomplete chan struct{} // wakes keepComplete
 

@@ -31,6 +31,7 @@
 //   - ReadAt returns only correct bytes. The source compares each block with its hash, and ReadAt
 //     compares each page with its checksum whenever it is read from the folder. A damaged block is
 //     fetched again.
+//   - Nodes offer a new disk only after the hash of its image agrees. For other disks, IsDamaged has the result.
 //   - A block counts as stored when its checksums are written, after its data. So a SIGKILL loses
 //     only blocks that were arriving. A power failure can lose more; their checksums are then
 //     wrong.

@@ -33,6 +33,11 @@ type Image struct {
 	ID   string `json:"id"`
 	Size int64  `json:"size"`           // of the guest's disk, in bytes
 	ETag string `json:"etag,omitempty"` // changes if the image gets other data
+
+	Checked bool `json:"checked,omitempty"` // all blocks come from data that agrees with the hash of the image
+	Damaged bool `json:"damaged,omitempty"` // see Store.IsDamaged
+	// WasDamaged says that the nodes may have sent wrong blocks before they offered this disk.
+	WasDamaged bool `json:"-"`
 }
 
 // Source reads disks from the nodes. Each call makes one attempt; after a failure, the next
@@ -347,7 +352,7 @@ func (n *Nodes) ask(ctx context.Context, question func(s *imageapi.Session, url 
 func (n *Nodes) FindDisk(ctx context.Context, sha1 string) (image Image, err error) {
 	err = n.ask(ctx, func(s *imageapi.Session, url string) error {
 		d, err := s.FindDisk(ctx, url, sha1)
-		image = Image{ID: d.ImageID, Size: d.Size, ETag: d.ETag}
+		image = Image{ID: d.ImageID, Size: d.Size, ETag: d.ETag, Checked: d.Checked, WasDamaged: d.WasDamaged}
 		return err
 	})
 	return image, err

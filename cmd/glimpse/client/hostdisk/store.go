@@ -222,6 +222,9 @@ func (s *Store) open(name string, image Image, created bool) (*Disk, error) {
 	s.disks[name] = d
 	d.tasks.Go(d.keepComplete)
 	d.tasks.Go(d.keepRechecking)
+	if !image.Checked && !image.Damaged {
+		d.tasks.Go(d.awaitVerdict)
+	}
 	return d, nil
 }
 
@@ -395,11 +398,7 @@ func (s *Store) create(name string, image Image, h Hold) (err error) {
 	if err := os.Mkdir(folder, 0o700); err != nil {
 		return err
 	}
-	b, err := json.Marshal(image)
-	if err != nil {
-		return err
-	}
-	if err := renameio.WriteFile(filepath.Join(folder, infoFile), append(b, '\n'), 0o600); err != nil {
+	if err := writeInfo(folder, image); err != nil {
 		return err
 	}
 	d, err := s.open(name, image, true)

@@ -26,15 +26,19 @@ import (
 // FindDisk returns the disk with this name in Nova's image cache, a SHA-1, or NotFound if Nova must download the image.
 func (s *Session) FindDisk(ctx context.Context, base, sha1 string) (d Disk, err error) {
 	var found struct {
-		ID   string
-		Size int64
-		ETag string
+		ID         string
+		Size       int64
+		ETag       string
+		Checked    bool
+		WasDamaged bool `json:"was_damaged"`
 	}
 	err = s.callJSON(ctx, request{method: "GET", base: base, path: disksPath + url.PathEscape(sha1)}, http.StatusOK, &found)
 	if err == nil && (!IsID(found.ID) || found.Size <= 0) {
 		err = Errorf(Unreachable, "%s sends no disk", base)
 	}
-	return Disk{ImageID: found.ID, Size: found.Size, ETag: found.ETag}, err
+	return Disk{
+		ImageID: found.ID, Size: found.Size, ETag: found.ETag, Checked: found.Checked, WasDamaged: found.WasDamaged,
+	}, err
 }
 
 const disksPath = "/glimpse/v1/disks/"
@@ -169,6 +173,9 @@ type Disk struct {
 	Size    int64 // see ShowDisk
 	// ETag prevents that blocks come from other data, if an operator has replaced that of the image. "" if unknown.
 	ETag string
+	// FindDisk sets Checked if the node offers only images that agree with their hash, and WasDamaged if the nodes have
+	// found wrong data of this image before.
+	Checked, WasDamaged bool
 	// Holes are blocks that ReadBlocks need not request; see ListHoles. nil if unknown.
 	Holes *holes.Map
 	// Link is set if a guest waits for the blocks. ReadBlocks then measures the link. On a fast link it asks for S2,

@@ -27,6 +27,9 @@ const (
 
 // lookupDisk answers a request for the disk of an image. In any doubt there is no such file.
 func (f *fileSystem) lookupDisk(cancel <-chan struct{}, h *fuse.InHeader, sha1 string, out *fuse.EntryOut) error {
+	if f.withdrawDamaged(sha1) {
+		return unix.ENOENT
+	}
 	p := dirEntry{rootNode, diskPrefix + sha1}
 	st, err := stat(f.root, p.name)
 	known := err == nil

@@ -32,9 +32,12 @@ var guestFolder = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}
 type absences map[string]int
 
 // watchGuests ends the background transfer of disks whose guests have been deleted, until ctx ends. Nova
-// starts it again when another guest uses the disk.
+// starts it again when another guest uses the disk. watchGuests also withdraws damaged disks that nobody looks for.
 func (f *fileSystem) watchGuests(ctx context.Context) {
 	for a := (absences{}); ; {
+		for _, sha1 := range f.disks.Names() {
+			f.withdrawDamaged(sha1)
+		}
 		if err := f.stopUnused(a); err != nil {
 			f.log.Debug("the guests of the disks are not known", "error", err)
 		}

@@ -32,7 +32,9 @@ type Disks interface {
 	Find(ctx context.Context, sha1 string) (Disk, error)
 	// Names returns the names of all disks that were found before.
 	Names() []string
-	// Remove deletes the data of a disk from this host. The error is hostdisk.ErrNoDisk if it has none.
+	// IsDamaged reports whether the data of a disk on this host may be wrong.
+	IsDamaged(sha1 string) bool
+	// Remove deletes the data of a disk from this host, after its last Close. The error is hostdisk.ErrNoDisk if it has none.
 	Remove(sha1 string) error
 	// StopCompletion ends what Disk.Complete has started, unless the disk is open. It returns false if it is.
 	StopCompletion(sha1 string) bool
@@ -178,6 +180,7 @@ func (d noDisks) Find(context.Context, string) (Disk, error) { return nil, d.err
 func (d noDisks) Names() []string                            { return nil }
 func (d noDisks) Remove(string) error                        { return d.err }
 func (d noDisks) StopCompletion(string) bool                 { return false }
+func (d noDisks) IsDamaged(string) bool                      { return false }
 func (d noDisks) StoredSize(string) int64                    { return 0 }
 
 // end removes the descriptors of an ended mount from systemd's store.

@@ -469,6 +469,24 @@ func TestStreamRestartsOnServerWithoutRanges(t *testing.T) {
 	}
 }
 
+// After a wrong hash, nodes send the end of an image only together with its start.
+func TestStreamRestartsWhenItsRestIsRefused(t *testing.T) {
+	o := newTestImage(t, imageSize, 1)
+	c, _ := o.config(o.serve(func(s *server, w http.ResponseWriter, r *http.Request, data []byte) bool {
+		if wanted := r.Header.Get("Range"); wanted != "" && !strings.HasPrefix(wanted, "bytes=0-") {
+			return refuse(http.StatusConflict)(s, w, r, data)
+		}
+		return s.faults.Load() == 0 && cutAfter(3*chunkSize)(s, w, r, data)
+	}))
+	c.Manifest = nil
+	out := filepath.Join(t.TempDir(), "out")
+	r, err := c.DownloadToFile(t.Context(), out)
+	testkit.Must(t, err)
+	if o.checkFile(out); r.FailedTransfers != 2 {
+		t.Errorf("%+v", r)
+	}
+}
+
 // A server without ranges that fails at different offsets does not count as progress, so the
 // download ends.
 func TestRepeatedDataIsNoProgress(t *testing.T) {

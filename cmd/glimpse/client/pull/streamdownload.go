@@ -134,6 +134,11 @@ func (s *streamDownload) fetchFrom(ctx context.Context, n *node) error {
 		return nil
 	}
 	body, begin, total, err := s.Session.OpenFrom(ctx, n.URL, s.Image.ID, s.offset, s.Size(), s.StallTimeout)
+	if imageapi.IsConflict(err) { // the nodes have sent wrong data, so the next attempt must begin at the start
+		if err := s.restart(); err != nil {
+			return &fatalError{err}
+		}
+	}
 	if err != nil {
 		return err
 	}

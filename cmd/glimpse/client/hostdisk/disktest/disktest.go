@@ -98,7 +98,7 @@ func (s *Source) FindDisk(ctx context.Context, name string) (image hostdisk.Imag
 	err = s.use(func() error {
 		for id, data := range s.disks {
 			if sum := sha1.Sum([]byte(id)); hex.EncodeToString(sum[:]) == name {
-				image = hostdisk.Image{ID: id, Size: int64(len(data))}
+				image = hostdisk.Image{ID: id, Size: int64(len(data)), Checked: true}
 				return nil
 			}
 		}
