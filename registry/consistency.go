@@ -100,6 +100,12 @@ type LocationAudits interface {
 	DueAudits(ctx context.Context, node string, period time.Duration, after LocationAudit, n int) ([]LocationAudit, error)
 	// DamagedLocations returns at most n locations with a damaged last audit or a corrupt pin.
 	DamagedLocations(ctx context.Context, n int) ([]LocationAudit, error)
+	// UncheckedLocations returns at most n unclaimed locations of images with a hash that Glimpse has never compared.
+	// Public images come first, and then the newest. CountUnchecked counts such images, also the claimed ones.
+	UncheckedLocations(ctx context.Context, n int) ([]LocationAudit, error)
+	CountUnchecked(ctx context.Context) (images int, err error)
+	// HoldingHosts returns the names of the compute hosts that have the disk of an image.
+	HoldingHosts(ctx context.Context, imageID string) ([]string, error)
 	// ClaimAudit reserves the audit of a location until hold has passed (0: ends it). The same token renews it. It
 	// returns false if there is another claim, or a newer audit than a.
 	ClaimAudit(ctx context.Context, a LocationAudit, token string, hold time.Duration) (bool, error)

@@ -19,6 +19,7 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
+	"glimpse/registry/periodic"
 
 	"github.com/hashicorp/golang-lru/v2"
 )
@@ -70,12 +71,14 @@ type Config struct {
 
 // Auditor reads the data of images again.
 type Auditor struct {
-	config  Config
-	damaged atomic.Int64
-	results [resultCount]atomic.Int64
-	reports reports
-	urgent  atomic.Int32                 // running passes for reports
-	judged  *lru.Cache[string, struct{}] // by the origin.MarkKey of data that this node has found wrong
+	config          Config
+	damaged         atomic.Int64
+	damage          atomic.Pointer[[]Damage]
+	hashesUnchecked atomic.Bool // see HashUnchecked
+	results         [resultCount]atomic.Int64
+	reports         reports
+	urgent          atomic.Int32                 // running passes for reports
+	judged          *lru.Cache[string, struct{}] // by the origin.MarkKey of data that this node has found wrong
 }
 
 // New returns an Auditor.
@@ -92,16 +95,26 @@ func New(c Config) *Auditor {
 // Damaged returns the number of locations with damaged data, as of the last run or CountDamaged.
 func (a *Auditor) Damaged() int64 { return a.damaged.Load() }
 
+// Damage is an image with a damaged location.
+type Damage struct {
+	ImageID string
+	Hosts   []string // that have its disk
+}
+
+// DamagedImages returns the first images that Damaged counts.
+func (a *Auditor) DamagedImages() []Damage { return *cmp.Or(a.damage.Load(), new([]Damage)) }
+
 // Count returns the number of audits of this node with a result.
 func (a *Auditor) Count(r Result) int64 { return a.results[r].Load() }
 
 // pass is a part of a run: the regular audits, or those for one report. One goroutine uses it.
 type pass struct {
 	*Auditor
-	report   registry.Report
-	isUrgent bool
-	seen     map[int64]bool // locations that this run has audited
-	failing  map[failureGroup]int
+	report      registry.Report
+	isUrgent    bool
+	isFirstHash bool           // see auditUnchecked
+	seen        map[int64]bool // locations that this run has audited
+	failing     map[failureGroup]int
 }
 
 // failureGroup has the locations that a run gives up together. So neither locations that always fail, nor the dead
@@ -117,6 +130,12 @@ func (p *pass) auditRegularly(ctx context.Context) error {
 	if err := p.recheckDamaged(ctx); err != nil {
 		return err
 	}
+	if p.hashesUnchecked.Load() || periodic.IsRequested(ctx) {
+		clear(p.failing)
+		if err := p.auditUnchecked(ctx, time.Now().Add(runTime)); err != nil {
+			return err
+		}
+	}
 	clear(p.failing)
 	return p.auditDue(ctx, time.Now().Add(runTime))
 }
@@ -128,11 +147,21 @@ func (a *Auditor) CountDamaged(ctx context.Context) error {
 		return err
 	}
 	var count int64
+	var images []Damage
 	for _, d := range all {
-		if count >= enoughDamaged || !a.isUsers(ctx, d) {
-			count++
+		if count < enoughDamaged && a.isUsers(ctx, d) {
+			continue
 		}
+		if count++; count > enoughDamaged {
+			continue
+		}
+		hosts, err := a.config.Registry.HoldingHosts(ctx, d.ImageID)
+		if err != nil {
+			return err
+		}
+		images = append(images, Damage{d.ImageID, hosts})
 	}
+	a.damage.Store(&images)
 	a.damaged.Store(count)
 	return nil
 }
@@ -300,6 +329,9 @@ func (p *pass) auditClaimed(ctx context.Context, d registry.LocationAudit, m ima
 	stopWatch := pause.Every(work, deletionInterval, func(ctx context.Context) {
 		//mutate:false TestDeletionEndsAudit
 		if p.isDeleted(ctx, d) {
+			cancel(errClaimLost)
+		}
+		if p.isFirstHash && p.isHashed(ctx, m) { // by a download
 			cancel(errClaimLost)
 		}
 	})

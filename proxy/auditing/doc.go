@@ -4,6 +4,7 @@
 // One run of an Auditor works through the locations that are due, the oldest audit first. A location is read by one node at a
 // time, which claims it in the registry. Each chunk is compared with the manifest. Without one, the whole data is compared with
 // the hash in the image's record, and gets a manifest. Images without any hash get their hashes from the same read.
+// Images with a hash that nobody has compared come before the due ones (unchecked.go).
 //
 // A wrong chunk is read a second time. If it is wrong again, the node writes a new object with the correct data. The good chunks
 // come from the damaged object, and the others from other locations or from the caches of the nodes. The new object replaces the

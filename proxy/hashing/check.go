@@ -27,6 +27,18 @@ func IsUnchecked(c origin.Copies) bool {
 	return !c.Hashed && c.Object.Size > 0 && hasHash(m)
 }
 
+// IsReading reports whether clients read an unhashed image through this node now.
+func (s *Service) IsReading(imageID string) bool {
+	s.cached.mu.Lock()
+	defer s.cached.mu.Unlock()
+	for _, j := range s.cached.mu.jobs {
+		if j.object.ImageID() == imageID && (j.running || time.Since(j.touched) < abandonedAfter) {
+			return true
+		}
+	}
+	return false
+}
+
 // Check is the view of one reader on the job that compares a location with its record.
 type Check struct {
 	cached   *cachedImages

@@ -1,8 +1,8 @@
 // Package hashing computes the hashes and the manifests of images, so that the cache can verify their chunks. An upload is
 // hashed while it is received (package operations). This package hashes the images of other services, in two ways:
 //
-//   - Chunks in the cache: ChunkFetched reports each chunk that the cache has fetched. The chunks of an image are hashed in
-//     order. This reads nothing from the store.
+//   - Chunks in the cache: ChunkFetched reports each chunk that the cache has fetched. One job hashes the chunks of an
+//     image in order. Downloads and new disks follow this job (check.go), which then fetches the chunks that they need.
 //   - Queue: an image with a new location waits in the registry until a node reads all its data through the cache. A crash
 //     loses no entry, because the entry is written before the location is added.
 //
@@ -15,7 +15,8 @@
 // Guarantees:
 //   - A hash in a record is only a claim. An image that waits for verification becomes active only if its data has this hash.
 //     Otherwise it is queued again without its location; the data stays, because it may belong to somebody else.
-//   - Data of an active image with a wrong hash is not served any more.
+//   - Data of an active image with a wrong hash is not served any more. All nodes learn of it before the downloads are
+//     cut, so that no node continues them (reject.go). A node forgets such a rejection when it restarts.
 //   - If the data can't be read five times, the queue gives up. An active image then stays without hashes, as in Glance. The
 //     queue never gives up an upload of Glimpse that can still be read.
 //

@@ -128,7 +128,10 @@ func (db *DB) DamagedLocations(ctx context.Context, n int) (all []registry.Locat
 		return nil, db.pool.Wrap(ctx, "damaged locations", err)
 	}
 	for batch := range slices.Chunk(ids, lookupBatch) {
-		some, err := db.queryAudits(ctx, "damaged locations", auditColumns+" WHERE a.location_id"+engine.InList(batch)+" ORDER BY a.location_id", engine.AppendStrings(nil, batch)...)
+		// A download can mark a location that has no audit yet.
+		some, err := db.queryAudits(ctx, "damaged locations", "SELECT l.image_id, l.id, a.audited, a.damaged, a.token"+
+			" FROM image_locations l LEFT JOIN glimpse_location_audits a ON a.location_id = l.id"+
+			" WHERE l.deleted = 0 AND l.id"+engine.InList(batch)+" ORDER BY l.id", engine.AppendStrings(nil, batch)...)
 		if err != nil {
 			return nil, err
 		}

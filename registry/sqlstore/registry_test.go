@@ -110,6 +110,7 @@ func testConformance(t *testing.T, open openRegistry) {
 		{"image caches", longLease, testGroup{"all": testImageCaches}},
 		{"services", longLease, serviceLeaseTests},
 		{"location audits", longLease, testGroup{"locations are audited once per period": testLocationAudits}},
+		{"unchecked locations", longLease, testGroup{"public images are hashed first": testUncheckedLocations}},
 		{"disks", longLease, diskTests},
 	} {
 		t.Run(group.name, func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/disk"
+	"glimpse/proxy/auditing"
 	"glimpse/proxy/hostreport"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
@@ -107,7 +108,7 @@ type State struct {
 	ReloadError       string     // of the last reload
 	Secrets           []Problem  // see SecretProblem
 	RecordsTimeOut    bool       // see history.Log.RecordsTimeOut
-	HasDamagedImages  bool
+	DamagedImages     []auditing.Damage
 	DeletionPause     error // a registry.PauseError; nil: the node may delete
 	OnlyCopies        []advice.Advice
 	DirectDownloads   []advice.Advice
@@ -220,13 +221,7 @@ func (s State) storeProblems() (all []Problem) {
 			Remedy: "make stores." + id + " the same on all nodes, or give different stores different ids",
 		})
 	}
-	if s.HasDamagedImages {
-		all = append(all, Problem{
-			Kind: ImagesDamaged, Cause: "image data in the stores is damaged or missing",
-			Remedy: "do the actions that glimpse db check prints; the nodes notice the result after about 10 minutes",
-		})
-	}
-	return all
+	return append(all, damageProblems(s.DamagedImages)...)
 }
 
 func (s State) pauseProblems() []Problem {

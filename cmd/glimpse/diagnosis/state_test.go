@@ -12,6 +12,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/disk"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/proxy/auditing"
 	"glimpse/registry"
 	"glimpse/registry/advice"
 	"glimpse/registry/periodic"
@@ -64,7 +65,7 @@ func TestStateNamesKindAndRemedy(t *testing.T) {
 		{State{DiskFault: disk.Silent}, CacheDiskFails, "check the disk of cache.disk.path"},
 		{State{DiskFault: disk.Full, DiskFull: true}, CacheDiskFull, "free space"},
 		{State{DataFault: disk.Full}, DataFolderFails, "data_dir"},
-		{State{HasDamagedImages: true}, ImagesDamaged, "glimpse db check"},
+		{State{DamagedImages: []auditing.Damage{{ImageID: "a"}}}, ImagesDamaged, "glimpse db check"},
 		{State{OnlyCopies: []advice.Advice{{Cause: "node a", Remedy: "start this node"}}}, OnlyCopyAbsent, "start this node"},
 		{State{DeletionPause: registry.ErrCopiedDatabase}, DeletionPaused, "registry.url"},
 		{State{DeletionPause: registry.ErrHalfLoaded}, DeletionPaused, "glimpse_holds"},

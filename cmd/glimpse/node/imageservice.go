@@ -143,6 +143,7 @@ func (s *imageService) openCache(ctx context.Context) error {
 func (s *imageService) openOperations(ctx context.Context) error {
 	c, g := s.config, s.settings.Geometry
 	s.hashLimit = hashing.NewLimit(runtime.GOMAXPROCS(0))
+	s.storeAuditor.marked = make(chan struct{}, 1)
 	s.hasher = hashing.New(hashing.Config{
 		Registry: s.registry, Origin: s.origin, Stores: s.imageStores, Cache: s.reads, Limit: s.hashLimit, Geometry: g,
 		HashAlgo: c.API.HashingAlgorithm, Clustered: c.IsClustered(), Spool: spool.New(vfs.OS{}, filepath.Join(c.DataDir, "unsaved-hashes"), unsavedLimit), Log: s.log,
@@ -245,10 +246,10 @@ func (s *imageService) addServices(context.Context) error {
 	s.reaper = &registry.Reaper{Uploads: s.registry, Deleter: s.operations, Log: s.log, Access: s.origin.Reach()}
 	s.work.repeated = slices.Concat(
 		maintenanceServices(s.config, s.db, s.stores.ReaperPass(s.reaper), s.operations), s.auditServices(), hashingServices(s.config, s.hasher),
-		s.storeAuditor.services(s.config, auditing.Config{
+		s.storeAuditor.services(s.Node, auditing.Config{
 			Registry: s.registry, Origin: s.origin, Stores: s.imageStores, Operations: s.operations, Hashing: s.hasher, HashLimit: s.hashLimit,
 			Cache: s.reads.client, Geometry: s.settings.Geometry, NodeID: s.id, Log: s.log,
-		}, s.metrics),
+		}),
 		prunerServices(s.cache, s.caching.WaitForPins),
 	)
 	if s.config.Node.Role != "client" {

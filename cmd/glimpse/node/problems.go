@@ -97,14 +97,11 @@ func (p *problems) addEvents(kind string, changed []diagnosis.Problem) {
 	}
 }
 
-// watchDamage ends the problems of damaged images soon after any node has restored or deleted the images.
+// watchDamage ends the problem of failing transfers soon after any node has deleted their images.
 func (p *problems) watchDamage(ctx context.Context) {
 	for pause.For(ctx, recountInterval) == nil {
 		if h := p.node.activity.History; h.Failing() {
 			h.ExplainDeleted(p.node.findDeleted(ctx))
-		}
-		if a := p.node.storeAuditor.running.Load(); a != nil && a.Damaged() > 0 {
-			_ = a.CountDamaged(ctx) // an outage of the database is a problem of its own
 		}
 	}
 }
@@ -138,9 +135,7 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 	}
 	s.DataFault, s.CacheTooSmall = n.dataFault(), n.cacheSpace.tooSmall.Load()
 	s.DiskFull, s.DiskFault = n.cacheSpace.current().full, n.cache.Stats().DiskFault
-	if a := n.storeAuditor.running.Load(); a != nil {
-		s.HasDamagedImages = a.Damaged() > 0
-	}
+	s.DamagedImages = n.storeAuditor.damagedImages()
 	if n.cluster != nil {
 		s.OnlyCopies, s.ConflictingStores = n.cluster.files.reasons(), n.stores.Conflicts()
 		s.OtherKeys = diagnosis.OtherKeys(cmp.Or(n.config.NodeName(), n.id), n.cluster.namesWithOtherKeys())

@@ -141,7 +141,7 @@ func (s statusSource) report() status.NodeReport {
 	}
 	r.TransfersFail, r.Failures, r.Stores = state.TransfersFail, n.activity.History.LastFailures(status.MaxFailures), n.describeStores()
 	r.Events = n.activity.History.LastEvents(status.MaxEvents)
-	r.Hosts = state.Hosts
+	r.Hosts, r.Unchecked = state.Hosts, n.storeAuditor.unchecked.Load()
 	s.addTransfers(&r)
 	addServices(&r, state)
 	return r

@@ -6,9 +6,10 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/auditing"
+	"glimpse/registry"
 	"glimpse/registry/ask"
+	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -16,7 +17,60 @@ import (
 
 // storeAuditor reads the data in the image stores again. Reads report damaged and missing data to it, also before it runs.
 type storeAuditor struct {
-	running atomic.Pointer[auditing.Auditor]
+	running   atomic.Pointer[auditing.Auditor]
+	counting  atomic.Pointer[auditing.Auditor] // also on a node that runs no audits
+	marked    chan struct{}                    // a node has marked damaged data
+	unchecked atomic.Int64                     // images that were never compared with their hash
+}
+
+const (
+	// firstHashDelay lets a node serve the clients that have waited for its start, before it hashes old images.
+	firstHashDelay = 20 * time.Second
+	// countPause is the pause after a count of the unchecked images, as a multiple of its duration.
+	countPause = 1000
+)
+
+func (s *storeAuditor) damagedImages() []auditing.Damage {
+	if a := s.counting.Load(); a != nil {
+		return a.DamagedImages()
+	}
+	return nil
+}
+
+// watchDamage names damaged images at once, and ends that soon after any node has restored or deleted them.
+func (s *storeAuditor) watchDamage(ctx context.Context) {
+	a := s.counting.Load()
+	for isDue := true; ctx.Err() == nil; {
+		if isDue || a.Damaged() > 0 {
+			isDue = a.CountDamaged(ctx) != nil // an outage of the database is a problem of its own
+		}
+		select {
+		case <-s.marked:
+			isDue = true
+		case <-time.After(recountInterval):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// watchUnchecked counts the images without a first hash, and wakes the auditor for new ones.
+func (s *storeAuditor) watchUnchecked(ctx context.Context, audits registry.LocationAudits) {
+	known := 0 // to the auditor
+	for start, wait := time.Now(), time.Duration(0); pause.For(ctx, wait) == nil; {
+		began := time.Now()
+		n, err := audits.CountUnchecked(ctx)
+		if wait = firstHashDelay; err != nil {
+			continue
+		}
+		s.unchecked.Store(int64(n))
+		if time.Since(start) < firstHashDelay {
+			continue
+		}
+		if a := s.running.Load(); a != nil && n > known {
+			a.HashUnchecked()
+		}
+		known, wait = n, max(wait, min(countPause*time.Since(began), auditInterval))
+	}
 }
 
 func (s *storeAuditor) report(o chunk.Object) {
@@ -27,7 +81,7 @@ func (s *storeAuditor) report(o chunk.Object) {
 
 // reportMark lets the auditor read the data again, because a store can also send wrong bytes only once.
 func (s *storeAuditor) reportMark(o chunk.Object, isOwn bool) {
-	if isOwn {
+	if pause.Wake(s.marked); isOwn {
 		s.report(o)
 	}
 }
@@ -49,18 +103,25 @@ func (s *storeAuditor) reportMissing(imageID string, locationID int64) {
 	}
 }
 
-// services returns the periodic service. Client nodes have none.
-func (s *storeAuditor) services(c config.Config, a auditing.Config, m *metrics) []periodic.Service {
-	if c.Audit.StorePeriod == 0 || c.Node.Role == "client" {
-		return nil
-	}
+// services returns the periodic service, and starts the counts for the status. Client nodes have no service.
+func (s *storeAuditor) services(n *Node, a auditing.Config) []periodic.Service {
+	c := n.config
 	a.Period = c.Audit.StorePeriod
 	if !c.IsClustered() {
 		a.NodeID = ""
 	}
 	auditor := auditing.New(a)
+	s.counting.Store(auditor)
+	n.inBackground(s.watchDamage)
+	if c.Node.Role == "client" {
+		return nil
+	}
+	n.inBackground(func(ctx context.Context) { s.watchUnchecked(ctx, a.Registry) })
+	if c.Audit.StorePeriod == 0 {
+		return nil
+	}
 	s.running.Store(auditor)
-	m.registerStoreAuditor(auditor)
+	n.metrics.registerStoreAuditor(auditor)
 	return []periodic.Service{{Name: "store-auditor", Interval: max(min(auditInterval, c.Audit.StorePeriod/10), time.Second), Pass: auditor.RunOnce, Wake: auditor.Due()}}
 }
 

@@ -67,6 +67,7 @@ func merge(cluster, self string, members []Member, reports map[string]NodeReport
 	r.Warnings = append([]Warning{}, r.Warnings[:min(len(r.Warnings), clusterEntries)]...)
 	slices.SortFunc(r.Nodes, compareNodes)
 	r.addHosts(reports)
+	r.noteUnchecked(reports)
 	r.findProblems(reports)
 	r.addOutcomes(names, reports)
 	r.noteSlowNodes(reports)

@@ -32,6 +32,21 @@ func (r *Report) noteSlowNodes(reports map[string]NodeReport) {
 	}
 }
 
+// noteUnchecked adds a note with the number of images whose new guests would wait for a hash.
+func (r *Report) noteUnchecked(reports map[string]NodeReport) {
+	var names []string
+	var counts []int64
+	for _, n := range r.Nodes {
+		if count := reports[n.ID].Unchecked; count > 0 {
+			names, counts = append(names, cmp.Or(n.Name, n.ID)), append(counts, count)
+		}
+	}
+	if len(names) > 0 { // the number falls, so the lowest one is the newest
+		text := fmt.Sprintf("images that no node has compared with their hash yet: %d", slices.Min(counts))
+		r.Notes = append(r.Notes, Note{Nodes: names, Text: text, Kind: "unchecked_images"})
+	}
+}
+
 // noteFarNodes adds one note for each reason why far nodes have no delegate.
 func (r *Report) noteFarNodes(reports map[string]NodeReport) {
 	names := map[string][]string{}

@@ -175,6 +175,8 @@ type NodeReport struct {
 	// Hosts have sent their reports to this node. Nodes of 0.9.0 and earlier have none.
 	Hosts     []hostreport.Host `json:"hosts,omitempty"`
 	MoreHosts int               `json:"more_hosts,omitempty"`
+	// Unchecked is the number of images that no node has compared with their hash, as this node has last counted.
+	Unchecked int64 `json:"unchecked_images,omitempty"`
 	// TLSAddress is the address of listen.tls for clients. Nodes of 0.9.0 and earlier have none.
 	TLSAddress string `json:"tls_address,omitempty"`
 }

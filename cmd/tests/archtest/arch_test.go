@@ -43,7 +43,7 @@ var allowed = map[string][]string{
 	"proxy":                     {"proxy/holdback", "proxy/hostreport", "proxy/clientconn", "proxy/clientwatch", "proxy/history", "proxy/tally", "proxy/delivery", "proxy/direct", "proxy/links", "proxy/compression", "backends/httpread", "proxy/upstream", "proxy/notifications", "proxy/importing", "proxy/operations", "proxy/quota", "proxy/origin", "proxy/identity", "proxy/policy", "proxy/metadefs", "proxy/imageschema", "proxy/view", "proxy/jsonpatch", "proxy/rawdisk", "registry", "registry/image", "cachestore/chunk"},
 	"proxy/notifications":       {"registry", "registry/image", "registry/metadef", "registry/periodic"},
 	"proxy/caching":             {"proxy/operations", "registry", "registry/image", "registry/periodic", "registry/pause", "cachestore/chunk"},
-	"proxy/auditing":            {"proxy/operations", "proxy/origin", "proxy/hashing", "registry", "registry/image", "registry/pause", "cachestore/chunk", "backends"},
+	"proxy/auditing":            {"registry/periodic", "proxy/operations", "proxy/origin", "proxy/hashing", "registry", "registry/image", "registry/pause", "cachestore/chunk", "backends"},
 	"proxy/twins":               {"proxy/origin", "registry", "registry/image", "backends"},
 	"proxy/farstore":            {"proxy/twins", "proxy/origin", "registry", "registry/image", "cachestore/chunk", "backends"},
 	"proxy/keeping":             {"proxy/origin", "registry", "registry/image", "registry/periodic"},
