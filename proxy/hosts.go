@@ -288,7 +288,7 @@ func findDisk(r *request) error {
 	})
 }
 
-// newDiskPatience is the time for which searches wait for the first hash of a small image. All of nova-compute waits too.
+// newDiskPatience is the time for which searches wait for the first hash of a small image. Nova stops meanwhile.
 const newDiskPatience = 2 * time.Second
 
 // errDamagedDisk is final, unlike the answer to a download: a host would take 503 for an outage of the nodes.

@@ -11,8 +11,8 @@ import (
 // uncheckedMax limits the locations without a first hash that one run looks at.
 const uncheckedMax = 10_000
 
-// HashUnchecked makes a run begin at once. From now on, each run first hashes the images that Glimpse has never compared
-// with their hash, so that few guests must wait for that.
+// HashUnchecked makes a run begin at once. From now on, each run first hashes the images that Glimpse has never
+// compared with their hash, so that few guests must wait for that.
 func (a *Auditor) HashUnchecked() {
 	a.hashesUnchecked.Store(true)
 	pause.Wake(a.reports.wake)

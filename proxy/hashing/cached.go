@@ -14,7 +14,7 @@ import (
 	"glimpse/registry/pause"
 )
 
-// maxCachedImages are remembered with their progress. Each needs the state of a few hashes, and 32 bytes for each chunk.
+// maxCachedImages are remembered with their progress. Each needs a few hashes, and 32 bytes for each chunk.
 const maxCachedImages = 64
 
 // abandonedAfter is the time without a new chunk after which probably no client reads an image any more. A result
@@ -107,7 +107,7 @@ func (c *cachedImages) findLocked(o chunk.Object) *sharedJob {
 	return j
 }
 
-// dropOneLocked makes room for a new job. It drops an abandoned job, or else the waiting one whose loss costs the least.
+// dropOneLocked makes room for a new job. It drops an abandoned job, or else the waiting one with the least work.
 // The readers of a dropped job keep it.
 func (c *cachedImages) dropOneLocked() {
 	var least *sharedJob

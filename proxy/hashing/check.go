@@ -79,8 +79,8 @@ func (c Check) Wait(ctx context.Context) error {
 	return c.await(ctx, c.job.object.Size, func() bool { return c.job.passed })
 }
 
-// Finish hashes all data at full speed, also after it has returned. It returns nil when the hash agrees, and other nodes
-// can know that. All callers together wait at most for patience, and then get ErrUnchecked.
+// Finish hashes all data at full speed, also after it has returned. It returns nil when the hash agrees, and other
+// nodes can know that. All callers together wait at most for patience, and then get ErrUnchecked.
 func (c Check) Finish(ctx context.Context, patience time.Duration) error {
 	j := c.job
 	began, left, ok := c.hurry()

@@ -71,7 +71,7 @@ func (s *Service) apply(r rejection, isOwn bool) {
 	}
 }
 
-// refuse ends the job of an object, because its readers may have sent dropped chunks. A job with a verdict ends by itself.
+// refuse ends the job of an object, because its readers may have sent dropped chunks. A failed job ends by itself.
 func (c *cachedImages) refuse(key chunk.Key) {
 	c.mu.Lock()
 	j := c.mu.jobs[key]

@@ -3,7 +3,7 @@
 // Each kind of node brings its own Check.
 //
 // Guarantees:
-//   - The last byte follows only after Check.Wait has succeeded. So no response with the end of a wrong file is complete.
+//   - The last byte follows only after Check.Wait has succeeded. So no wrong file arrives complete.
 //   - A download does not run ahead of the hash. Otherwise the hash would read evicted data from the store again.
 //   - A waiting download sends one byte in each second, so that no load balancer takes its connection for idle.
 //   - For an hour after a wrong hash, the end of the file follows only together with its start. A client that was cut

@@ -22,7 +22,8 @@
 //   - Requests that are not a permitted download of an active image are forwarded unchanged, so that clients get the
 //     responses of the upstream service.
 //   - No client gets a whole file with wrong content, also not in parts. The end of an image follows only after the hash of
-//     the whole file was found correct, and if all chunks that this node has sent belong to that file (package holdback).
+//     the whole file was found correct, and if all chunks that this node has sent belong to that file
+//     (package holdback).
 //   - All nodes drop the data of a file with a wrong hash. For an hour, clients get the end of the image only together with
 //     its start, because they may have some of that data.
 //   - Tokens stay in the memory of the node that received them, until they expire. A service token keeps the token of its

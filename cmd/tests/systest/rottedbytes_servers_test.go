@@ -122,7 +122,7 @@ func TestRottedByteIsNotSharedWithoutManifest(t *testing.T) {
 		_, err := db.ExecContext(t.Context(), change)
 		testkit.Must(t, err)
 		resp := r.do("GET", "/v2/images/"+r.rotted+"/file", nil, "Range", "bytes=4194304-")
-		_, _ = io.Copy(io.Discard, resp.Body) // nothing can check these bytes
+		_, _ = io.Copy(io.Discard, resp.Body) // the node cuts this range after its hash
 		resp.Body.Close()
 		if got := r.download(r.sound); got != "correct" {
 			t.Errorf("%s: the sound image is %s", change, got)

@@ -13,7 +13,7 @@ import (
 	"glimpse/cmd/glimpse/client/imageapi"
 )
 
-// hashingSource offers a disk without a check, as an earlier version does. Then it hashes for a while, and has a verdict.
+// hashingSource offers a disk without a check, as an earlier version does. Later it has a verdict.
 type hashingSource struct {
 	hostdisk.Source
 	questions atomic.Int64

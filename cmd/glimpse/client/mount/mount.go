@@ -34,7 +34,8 @@ type Disks interface {
 	Names() []string
 	// IsDamaged reports whether the data of a disk on this host may be wrong.
 	IsDamaged(sha1 string) bool
-	// Remove deletes the data of a disk from this host, after its last Close. The error is hostdisk.ErrNoDisk if it has none.
+	// Remove deletes the data of a disk from this host, after its last Close. The error is hostdisk.ErrNoDisk if
+	// it has none.
 	Remove(sha1 string) error
 	// StopCompletion ends what Disk.Complete has started, unless the disk is open. It returns false if it is.
 	StopCompletion(sha1 string) bool
