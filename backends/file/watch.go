@@ -92,6 +92,12 @@ func (o *folderState) noteTarget(ctx context.Context) {
 	}
 }
 
+// IsOnVolume reports whether a folder is in the folder volume, and no further mount lies between them.
+func IsOnVolume(folder, volume string) bool {
+	volume, err := filepath.Abs(volume)
+	return err == nil && strings.HasPrefix(folder+"/", volume+"/") && mountsAbove(folder) == mountsAbove(volume)
+}
+
 // mountsAbove returns the ids of the mounts that contain a path, without a call to their file systems.
 func mountsAbove(path string) string {
 	table, _ := os.ReadFile("/proc/self/mountinfo") // without the table, a folder keeps its gate

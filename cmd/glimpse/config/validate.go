@@ -167,6 +167,7 @@ func (c *Config) validateStores(bad func(key, format string, args ...any)) (errs
 			continue
 		}
 		readOnly[id] = s.ReadOnly || s.Traits().ReadOnly
+		c.warnOfTemporaryStore(id, s)
 		for _, err := range image.CheckRules(s.Keep) {
 			bad("stores."+id+".keep", "%w", err)
 		}

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/backends/file"
+	"glimpse/backends/open"
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
@@ -255,5 +257,63 @@ func checkConfig(t *testing.T, text string, pod object) {
 	}
 	if grace := at[int](pod, "terminationGracePeriodSeconds"); float64(grace) <= (c.Limits.ShutdownDelay + c.Limits.ShutdownGrace).Seconds() {
 		t.Errorf("Kubernetes kills the node after %d s, although it needs up to %s + %s to stop", grace, c.Limits.ShutdownDelay, c.Limits.ShutdownGrace)
+	}
+}
+
+// templateWith lets Helm parse the text of the values, and returns the output or the error.
+func templateWith(t *testing.T, values string) (string, error) {
+	file := filepath.Join(t.TempDir(), "values.yaml")
+	testkit.Must(t, os.WriteFile(file, []byte(values), 0o600))
+	return testenv.TryRun(t, nil, testenv.Helm(t), "template", "glimpse", "glimpse", "--values", file,
+		"--set", "replicaCount=1,config.auth.mode=none,config.auth.force=true", "--show-only", "templates/secrets.yaml")
+}
+
+// loadMainStore returns the configuration of the pods, and its store main.
+func loadMainStore(t *testing.T, values string) (config.Config, open.Config) {
+	t.Helper()
+	text, err := templateWith(t, values)
+	testkit.Must(t, err)
+	var secret object
+	testkit.Must(t, yaml.Unmarshal([]byte(text), &secret))
+	file := filepath.Join(t.TempDir(), "glimpse.yaml")
+	testkit.Must(t, os.WriteFile(file, []byte(at[string](secret, "stringData", "glimpse.yaml")), 0o600))
+	c, err := config.Load(file, nil, nil)
+	testkit.Must(t, err)
+	store, err := open.Decode("main", c.Stores["main"], open.Dirs{Data: c.DataDir})
+	testkit.Must(t, err)
+	return c, store
+}
+
+func TestModesAndSwitchesSurviveHelm(t *testing.T) {
+	const values = "config: {stores: {main: {type: file, path: images, cache: off, file_perm: %s}}}"
+	for text, want := range map[string]file.Mode{"0640": 0o640, "0600": 0o600, "644": 0o644, `"440"`: 0o440} {
+		if _, store := loadMainStore(t, fmt.Sprintf(values, text)); store.Driver.(*open.File).FilePerm != want || store.Cache != "off" {
+			t.Errorf("%s: got %+v and %q", text, store.Driver, store.Cache)
+		}
+	}
+	if text, err := templateWith(t, fmt.Sprintf(values, "0670")); !strings.Contains(fmt.Sprint(text, err), "in quotes") {
+		t.Errorf("a number with two meanings: %s, %v", text, err)
+	}
+}
+
+func TestChartNamesFoldersThatEndWithThePod(t *testing.T) {
+	const store = "config: {stores: {main: {type: file, path: /srv/images/main}}}\n" +
+		"extraVolumeMounts: [{name: images, mountPath: /srv/images}]\n"
+	for values, want := range map[string]bool{
+		"":                              false,
+		"persistence: {enabled: false}": true,
+		"{persistence: {enabled: false}, config: {temporary_folders: []}}":            false,
+		store + "extraVolumes: [{name: images, emptyDir: {medium: Memory}}]":            true,
+		store + "extraVolumes: [{name: images, ephemeral: {volumeClaimTemplate: {}}}]": true,
+		store + "persistence: {enabled: false}\nextraVolumes: [{name: other, emptyDir: {}}, " +
+			"{name: images, persistentVolumeClaim: {claimName: images}}]": false,
+	} {
+		if c, store := loadMainStore(t, values); c.IsTemporary(store) != want {
+			t.Errorf("%s: the temporary folders are %q", values, c.TemporaryFolders)
+		}
+	}
+	example, err := json.Marshal(render(t, "glimpse", readValues(t, "examples/openstack-helm.yaml", "")))
+	if !strings.Contains(string(example), `--set=temporary_folders=[\"/var/lib/glance/images\"]`) {
+		t.Errorf("the example for OpenStack-Helm names no folder: %v", err)
 	}
 }

@@ -136,8 +136,8 @@ func checkUnusedFolder(r release) {
 	if metrics := r.get("http://" + r.podAddress(0) + ":9295/metrics"); !strings.Contains(metrics, `glimpse_store_unavailable{store="file"} 0`) {
 		r.t.Error("the store without images is unavailable")
 	}
-	if code, _ := r.tryUpload("file", testkit.Bytes(10)); code != 503 {
-		r.t.Errorf("an upload to the folder without a marker: %d", code)
+	if code, _ := r.tryUpload("file", testkit.Bytes(10)); code != 410 {
+		r.t.Errorf("an upload to the temporary folder: %d", code)
 	}
 	r.awaitCommand("doctor")
 }

@@ -24,6 +24,8 @@ func (s *Stores) openStore(ctx context.Context, id string) (origin.Store, error)
 	}
 	oc.Judge, oc.ChunkSize = origin.Judge{Store: id, Source: s.source.Load}, s.Settings.Geometry.ChunkSize
 	oc.KeepData = s.Config.Trial
+	//mutate:delete cmd/glimpse.TestTemporaryFolderTakesNoUploads
+	oc.ReadOnly = oc.ReadOnly || s.Config.IsTemporary(oc)
 	if f, ok := oc.Driver.(*open.File); ok {
 		verifyFolders(f, oc, s.Config, s.NodeID, savedMarkers{s.DB, s.Saved})
 		//mutate:replace cmd/tests/systest.TestFolderWithoutImagesIsMissedOnlyIfUploadsNeedIt && => ||

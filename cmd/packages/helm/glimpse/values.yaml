@@ -30,7 +30,7 @@ glanceSources: []
 clusterSecret: ""
 
 persistence:                    # the data folder of each node, with its disk cache
-  enabled: true                 # false: a temporary folder, so each restart begins with an empty cache
+  enabled: true                 # false: a temporary folder, so each restart begins with an empty cache. It takes no uploads
   size: 100Gi                   # a later change of these three values needs further steps, which helm upgrade names
   storageClass: ""              # "": the default class. Choose fast local disks
 

@@ -7,7 +7,7 @@ pod:
   securityContext: {runAsUser: 42424, runAsGroup: 42424, fsGroup: 42424} # the user of Glance
 extraVolumes:
   # If Glance has `storage: pvc`: {name: images, persistentVolumeClaim: {claimName: glance-images}}. The claim must be ReadWriteMany.
-  - {name: images, emptyDir: {}}
+  - {name: images, emptyDir: {}} # takes no uploads
   # If Glance has secrets.tls.ca, add this volume and its mount below:
   # - {name: keystone-ca, secret: {secretName: openstack-helm-ca}}
 extraVolumeMounts:

@@ -5,6 +5,12 @@ labels: {glimpse-release: {{ .Release.Name }}}
 
 {{/* The keys of glimpse.yaml that the chart sets. Those in values.config win. */}}
 {{- define "glimpse.config" -}}
+{{- range $id, $store := .Values.config.stores -}}
+{{- /* The node would read these numbers as octal, but Helm also makes them from 0620, 0624, 0670 and 0674. */ -}}
+{{- if and (not (kindIs "string" ($store).file_perm)) (has (toString ($store).file_perm) (list "400" "404" "440" "444")) -}}
+{{- fail (printf "Write config.stores.%s.file_perm in quotes, such as \"0440\". Helm changes a number." $id) -}}
+{{- end -}}
+{{- end -}}
 {{- $defaults := include "glimpse.defaults" . | fromYaml -}}
 {{- mergeOverwrite $defaults .Values.config | toYaml -}}
 {{- end -}}
@@ -46,6 +52,9 @@ listen:
   {{- end }}
 limits: {shutdown_delay: 10s}
 log: {format: json}
+{{- with include "glimpse.temporaryFolders" . | fromJsonArray }}
+temporary_folders: {{ toJson . }}
+{{- end }}
 cache: {disk: {size: {{ .Values.persistence.size }}B}}
 {{- if gt (int .Values.replicaCount) 1 }}
 cluster:

@@ -34,3 +34,16 @@ objects, such as the Secret with the size of the disk cache.
 {{- $units := dict "Ki" 1 "Mi" 1024 "Gi" 1048576 "Ti" 1073741824 "Pi" 1099511627776 -}}
 {{- mul (regexFind "^[0-9]+" . | atoi) (get $units (regexFind "[A-Z]i$" .) | default 0) -}}
 {{- end -}}
+
+{{/* The folders whose volumes end with the pod, as JSON. The node refuses uploads to them. */}}
+{{- define "glimpse.temporaryFolders" -}}
+{{- $folders := .Values.persistence.enabled | ternary list (list "/var/lib/glimpse") -}}
+{{- $volumes := .Values.persistence.enabled | ternary (list "tmp") (list "tmp" "data") -}}
+{{- range .Values.extraVolumes -}}
+{{- if or (hasKey . "emptyDir") (hasKey . "ephemeral") }}{{ $volumes = append $volumes .name }}{{ end -}}
+{{- end -}}
+{{- range .Values.extraVolumeMounts -}}
+{{- if has .name $volumes }}{{ $folders = append $folders .mountPath }}{{ end -}}
+{{- end -}}
+{{- toJson $folders -}}
+{{- end -}}
