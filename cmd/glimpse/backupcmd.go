@@ -16,6 +16,7 @@ import (
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/registry/sqlstore"
 
+	"github.com/alecthomas/kong"
 	"github.com/dustin/go-humanize"
 	"github.com/google/renameio/v2"
 	"golang.org/x/term"
@@ -120,7 +121,7 @@ type dbRestore struct {
 	Replace bool   `help:"Delete all existing records of the database."`
 }
 
-func (c dbRestore) Run(parent context.Context, out io.Writer) error {
+func (c dbRestore) Run(parent context.Context, k *kong.Context, out io.Writer) error {
 	ctx, stop := signal.NotifyContext(parent, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	f, err := os.Open(c.File)
@@ -135,6 +136,7 @@ func (c dbRestore) Run(parent context.Context, out io.Writer) error {
 			return err
 		}
 		fmt.Fprintf(out, "restored %d records as of %s\n", r.Rows, r.Created.Format(time.RFC3339))
+		fmt.Fprintln(k.Stderr, "if data was moved, repaired or renamed since then, run glimpse db reattach")
 		if r.LaterRows > 0 {
 			fmt.Fprintf(out, "left out %d records that only a later version of Glimpse uses; that version restores them, too\n", r.LaterRows)
 		}

@@ -44,6 +44,7 @@ var examples = map[string][]string{
 	"db backup":          {"glimpse db backup records.backup"},
 	"db restore":         {"glimpse db restore records.backup --replace"},
 	"db check":           {"glimpse db check", "glimpse db check --json | jq -r '.problems[].image'"},
+	"db reattach":        {"glimpse db reattach --dry-run", "glimpse db reattach"},
 	"db purge":           {"glimpse db purge --age 2160h    # rows that were deleted 90 days ago"},
 	"db claim":           {"glimpse db claim"},
 	"db metadefs load":   {"glimpse db metadefs load /etc/glance/metadefs --existing merge"},

@@ -38,6 +38,8 @@ type Problem struct {
 	Action  string // advice for the operator
 	// IsWarning is true for a state that a healthy cloud can have for a long time.
 	IsWarning bool
+	// PossibleCopy is the URL of an unused object in the store Where, if no store confirms other data of the image.
+	PossibleCopy image.Secret
 }
 
 // Registry contains the records of the images.
@@ -384,7 +386,7 @@ func (r *run) reportUnnamed(ctx context.Context, st *origin.Store, l registry.Im
 func (r *run) restoreAdvice(st *origin.Store, l registry.ImageLocation) string {
 	//mutate:false TestUnusedObjectMayBeTheOnlyCopy
 	if store := r.spareIn[l.ImageID]; store != "" {
-		return "restore the object from a backup, or from its possible copy in the store " + store
+		return "glimpse db reattach: the store " + store + " has a possible copy. Else restore the object from a backup"
 	}
 	//mutate:false TestImageInSharedFolderIsNotGivenUp
 	if r.Clustered && st.Traits.Folder && !st.Unshared {

@@ -67,6 +67,6 @@ func (r *run) reportPossibleCopy(ctx context.Context, st *origin.Store, o unused
 	name := image.ParseObject(image.Secret(o.at.Reveal())).Key
 	r.report(Problem{
 		What: "no image uses an object, but it may be the only copy of an image", Where: st.ID, ImageID: o.imageID,
-		Action: "keep the object " + name + `, and see "Missing data" in docs/repair.md`,
+		Action: "keep the object " + name + ", and run glimpse db reattach", PossibleCopy: image.Secret(o.at.Reveal()),
 	})
 }

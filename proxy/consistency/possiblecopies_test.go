@@ -60,9 +60,9 @@ func TestUnusedObjectMayBeTheOnlyCopy(t *testing.T) {
 		fault func(*harness, string, backends.Locator)
 		want  string
 	}{
-		"missing":            {moveTo("mem://m/ID"), `, and see "Missing data"`},
-		"missing twin":       {moveTo("mem://former/ID-" + token), `, and see "Missing data"`},
-		"damaged":            {damage, `, and see "Missing data"`},
+		"missing":            {moveTo("mem://m/ID"), ", and run glimpse db reattach"},
+		"missing twin":       {moveTo("mem://former/ID-" + token), ", and run glimpse db reattach"},
+		"damaged":            {damage, ", and run glimpse db reattach"},
 		"store was removed":  {moveTo("file:///former/ID"), ": this node can't confirm"},
 		"image has its data": {func(*harness, string, backends.Locator) {}, ""},
 	} {

@@ -115,7 +115,10 @@ func (r *run) reportObject(
 	if _, err := st.Backend.Stat(ctx, o.at.AsOwn()); errors.Is(err, backends.ErrNotFound) {
 		return nil
 	}
-	if o.hasTwin { // without a proof, no advice is safe; the check of the twin reports its own faults
+	// After a move, a restored image can have all its locations in a retired store, which can give no proof.
+	hasStore := func(l registry.ImageLocation) bool { return r.Stores.Of(l.Location) != nil }
+	isRetired := len(needed) > 0 && !slices.ContainsFunc(needed, hasStore)
+	if o.hasTwin && !isRetired { // without a proof, no advice is safe; the check of the twin reports its own faults
 		object := registry.ImageLocation{ImageID: o.imageID, Location: image.LocationIn(st.ID, at)}
 		//mutate:replace proxy/operations.TestObjectUnderAnotherNameIsNotCalledUnused !may => !may && false
 		if may, _ := r.MayDelete(registry.WithBulkDeletion(ctx), object, o.hasTwinElsewhere); !may {
@@ -130,7 +133,9 @@ func (r *run) reportObject(
 	switch {
 	//mutate:false TestUnusedObjectMayBeTheOnlyCopy
 	case len(needed) > 0 && !r.confirmsData(ctx, needed):
-		p.Action = "keep the object " + image.ParseObject(at).Key + ": this node can't confirm other data of the image"
+		p.Action = "keep the object " + image.ParseObject(at).Key + ": this node can't confirm other data of the image. " +
+			"If that data is gone, run glimpse db reattach"
+		p.PossibleCopy = at
 	// A database without records knows nothing about the owners of objects.
 	//mutate:false TestDatabaseWithoutRecordsAdvisesNoDeletion
 	case o.kind != ownObject && mayLackRecord && !backends.KeepsData(st.Backend):
