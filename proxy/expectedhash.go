@@ -22,10 +22,10 @@ func listFeatures(r *request) error {
 // dropInheritedHash removes the expected hash from a new snapshot of Nova. The image of the server still has the property if
 // a Glance on the same database has made it active. Snapshots inherit no tags.
 func (r *request) dropInheritedHash(m *image.Image) {
-	text, isSet := m.Properties[image.ExpectedHashProperty]
-	if !isSet || m.Properties["instance_uuid"] == "" || m.Properties["image_type"] == "" {
+	if !m.InheritsExpectedHash() {
 		return
 	}
+	text := m.Properties[image.ExpectedHashProperty]
 	delete(m.Properties, image.ExpectedHashProperty)
 	r.server.cfg.Log.Info("dropped glimpse_expected_hash from a new snapshot, which has inherited it from the image of its server",
 		"request_id", r.id, "image", m.ID, "server", truncate(m.Properties["instance_uuid"]), "hash", fmt.Sprintf("%.140s", text))

@@ -256,7 +256,7 @@ func TestUploadToLostMachineKeepsNoOtherRequestWaiting(t *testing.T) {
 	body, sender := io.Pipe()
 	defer sender.Close()
 	clients.Go(func() {
-		upload := Request{Method: "PUT", Target: filePath(imageID), Header: http.Header{}, Body: body, Size: -1}
+		upload := Request{Method: "PUT", Target: "/v2/data", Header: http.Header{}, Body: body, Size: -1}
 		if resp, err := n.Forward(ctx, upload); err == nil {
 			resp.Body.Close()
 		}

@@ -20,7 +20,7 @@
 //   - Clients share only responses to requests with the same identity, and with no header that does not belong to the key of
 //     the response.
 //   - Requests that are not a permitted download of an active image are forwarded unchanged, so that clients get the
-//     responses of the upstream service.
+//     responses of the upstream service. Expected hashes are the exception.
 //   - No client gets a whole file with wrong content, also not in parts. The end of an image follows only after the hash of
 //     the whole file was found correct, and if all chunks that this node has sent belong to that file
 //     (package holdback).
@@ -36,6 +36,7 @@
 //   - Each wait of a request for the folder of the copies ends (folder.go). Nodes with a sick folder are the last choice as readers.
 //   - A request that has already passed this node is refused, so that every loop ends.
 //   - An upload that may contain only the rest of an image is refused (uploads.go).
+//   - A Glance gets the end of an upload only if the file has the hash that its image expects (expectedhash.go).
 //
 // Nobody can check an image whose record has no hash. While no node has space for the copy, each download with the
 // end of the image reads and checks the whole file (filehash.go). Nothing compares other ranges with that file.

@@ -57,6 +57,14 @@ func (s *Service) addVia(h http.Header) { h.Add("Via", "1.1 "+s.name) }
 
 // Forward sends a request to the upstream service. The caller closes the body of the response.
 func (s *Service) Forward(ctx context.Context, q Request) (*http.Response, error) {
+	if isRead(q) {
+		return s.forward(ctx, q)
+	}
+	return s.forwardChange(ctx, q)
+}
+
+// forward is Forward without the checks of expected hashes.
+func (s *Service) forward(ctx context.Context, q Request) (*http.Response, error) {
 	for _, name := range []string{"Host", "Content-Length"} { // net/http sets them
 		q.Header.Del(name)
 	}

@@ -82,6 +82,12 @@ func (m Image) ExpectedHash() (FileHash, error) {
 	return h, nil
 }
 
+// InheritsExpectedHash reports whether m is a snapshot of Nova with the property of the image of its server.
+func (m Image) InheritsExpectedHash() bool {
+	_, isSet := m.Properties[ExpectedHashProperty]
+	return isSet && m.Properties["instance_uuid"] != "" && m.Properties["image_type"] != ""
+}
+
 // VerifiedHash returns the expected hash that the file of the image had when it arrived, or "".
 func (m Image) VerifiedHash() FileHash { return FileHash(m.Properties[VerifiedHashProperty]) }
 
