@@ -103,6 +103,7 @@ func (c *databaseCluster) addImages(n int) {
 			" SELECT MD5(image_id), image_id, 'main', '', 1, value, 'done', 0 FROM image_locations l"+isNew,
 		"INSERT INTO glimpse_location_audits (location_id, audited) SELECT id, UNIX_TIMESTAMP() * 1000000 FROM image_locations l"+isNew,
 		"ANALYZE TABLE images, image_locations, glimpse_uploads, glimpse_location_audits"))
+	c.run(c.all[0].binary, c.all[0].arguments("db", "claim")...) // the images are older than the cloud
 	c.images = n
 }
 

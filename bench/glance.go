@@ -30,6 +30,7 @@ func runGlance(l *workload) error {
 	l.reportConfig("glimpse", strings.Join(sets, " "))
 	l.run(l.binary, node.arguments("db", "sync")...)
 	l.fillRegistry(node, dsn, images)
+	l.run(l.binary, node.arguments("db", "claim")...)
 	ids := l.readActiveImages(dsn, images/5)
 	l.check(node.restart(l.ctx))
 	glance := l.startGlance(dsn, folder)

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"errors"
 	"uuid"
 
 	"glimpse/proxy/view"
@@ -103,6 +104,8 @@ func (r *request) deleteEncryptionKey(m image.Image) {
 	ctx := context.WithoutCancel(r.ctx)
 	if err = r.server.cfg.Operations.CheckMayDelete(ctx); err == nil { // without the key, the data of the original is lost
 		err = r.server.cfg.DeleteKey(ctx, id, image.Secret(r.header("X-Auth-Token")))
+	} else {
+		err = errors.Join(err, r.server.cfg.Operations.NoteKeptKey(ctx, m.ID, id.String()))
 	}
 	if err != nil {
 		r.server.cfg.Log.Warn("the encryption key of a deleted image stays in the key manager", "image", m.ID, "key", id, "error", err)

@@ -23,10 +23,14 @@ func TestCopyDeletesNothingThroughOtherServices(t *testing.T) {
 	})
 	db := n.registry.(*sqltest.Store)
 	testkit.Must(t, errors.Join(db.Join(t.Context(), "original"), db.Join(t.Context(), "copy")))
-	encrypted := `, "cinder_encryption_key_id": "` + uuid.New().String() + `", "cinder_encryption_key_deletion_policy": "on_image_deletion"`
+	key := uuid.New().String()
+	encrypted := `, "cinder_encryption_key_id": "` + key + `", "cinder_encryption_key_deletion_policy": "on_image_deletion"`
 	for _, id := range []string{n.newImage(memberToken, encrypted), n.stagedElsewhere(g.URL)} {
 		if r := n.request(memberToken, "DELETE", "/v2/images/"+id, ""); r.code != 204 || len(g.requests) > 0 {
 			t.Errorf("%d, forwarded %q", r.code, g.requests)
 		}
+	}
+	if kept, err := db.KeptKeys(t.Context()); err != nil || len(kept) != 1 || kept[0].KeyID != key {
+		t.Errorf("the claim would list the keys %v, %v", kept, err)
 	}
 }

@@ -20,7 +20,7 @@ var keepRecords = strings.Fields(`
 	Get List GetWithoutTags Members Member Ping Close
 
 	BeginConversion CancelConversion ReplacedLocations BeginCopy BeginImport SaveLocator RenewUpload KeepComplete StagedUpload
-	MarkForDeletion ReleaseObject ReleaseForeign AddOrphan AdoptObject UploadsToClean CheckMember
+	MarkForDeletion ReleaseObject ReleaseForeign AddOrphan AdoptObject UploadsToClean CheckMember NoteKeptKey
 	ReserveName ClaimName NameUse LoadUpload MayHaveData UploadExists UploadNode IsReferenced
 	HadLocation PostponeAudit Twins ObjectOwners ImageSizes IsReferencedByOthers
 	WaitingUploads AssignUpload

@@ -28,10 +28,12 @@ func paused(remedy string) error {
 
 // The reasons of ErrPaused.
 var (
-	// ErrCopiedDatabase names no command that ends the pause: on a copy, that command would let the node delete the original's data.
-	ErrCopiedDatabase = paused("the database may be a copy, because it belongs to other nodes, which have not stopped cleanly " +
-		"and don't use it. Set registry.url to the original database, or set trial: true to work on a copy. " +
-		`If you have moved or restored the database, or replaced all nodes, see "Copies of the database" in docs/deletion.md`)
+	// ErrCopiedDatabase names the command last, after its condition: on a copy, the command lets the node delete the
+	// original's data.
+	ErrCopiedDatabase = paused("the database is not claimed for these nodes, and may be a copy. " +
+		`On a copy, set registry.url to the original, or set trial: true; ` +
+		`see "Copies of the database" in docs/deletion.md. ` +
+		"Only if no Glance and no node uses the same stores with another database, run: glimpse db claim")
 	// ErrUnconfirmed is ErrCopiedDatabase during the first seconds of a node, while it waits for the others.
 	ErrUnconfirmed = fmt.Errorf("%w", ErrCopiedDatabase)
 	// ErrOtherDatabase replaces ErrCopiedDatabase on a node that knows that it is the one with the copy.
@@ -42,6 +44,12 @@ var (
 		Cause: ErrPaused.Error() + " or replaced", Remedy: "this node is a trial (trial: true in its configuration)",
 	}}
 )
+
+// MayEndUploads reports whether a node with this result of CheckMember ends expired uploads, so that users can repeat
+// them. That changes only records, and needs complete tables.
+func MayEndUploads(refusal error) bool {
+	return refusal == nil || errors.Is(refusal, ErrPaused) && !errors.Is(refusal, ErrHalfLoaded)
+}
 
 // LogLevel returns the level for the reason why a deletion has to be repeated.
 func LogLevel(err error) slog.Level {

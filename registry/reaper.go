@@ -43,9 +43,22 @@ func (r *Reaper) RunOnce(ctx context.Context) (Report, error) { return r.RunWith
 
 // RunWith is RunOnce with another access.
 func (r *Reaper) RunWith(ctx context.Context, access StoreAccess) (Report, error) {
-	if err := r.Uploads.CheckMember(ctx); err != nil && !errors.Is(err, ErrTrial) { // a trial still ends expired uploads
-		return Report{}, fmt.Errorf("reaper: %w", err)
+	refusal := r.Uploads.CheckMember(ctx)
+	switch {
+	case !MayEndUploads(refusal):
+		return Report{}, fmt.Errorf("reaper: %w", refusal)
+	case refusal == nil || errors.Is(refusal, ErrTrial):
+		return r.run(ctx, access)
 	}
+	// Without a store, the run finds only the expired uploads. So waiting deletions don't hide them, and get no pauses.
+	report, err := r.run(ctx, StoreAccess{Stores: []string{}})
+	if !errors.Is(err, ErrPaused) && err != nil {
+		return report, err
+	}
+	return report, fmt.Errorf("reaper: %w", refusal)
+}
+
+func (r *Reaper) run(ctx context.Context, access StoreAccess) (Report, error) {
 	ctx = WithBulkDeletion(ctx)
 	p := reapPass{Reaper: r, access: access, seen: map[string]bool{}, failing: map[string]int{}}
 	p.kept, p.ignoresPauses = map[string]waitingUpload{}, r.pausesEnd.Swap(false)

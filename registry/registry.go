@@ -188,6 +188,8 @@ type Uploads interface {
 	ReapUpload(ctx context.Context, token string) (Disposal, error)
 	// CheckMember returns an ErrPaused if this node must not delete stored data now. ReapUpload checks the same.
 	CheckMember(ctx context.Context) error
+	// NoteKeptKey records that the encryption key of a deleted image has stayed because of CheckMember.
+	NoteKeptKey(ctx context.Context, imageID, keyID string) error
 	// KeepComplete records that the object of an expired upload is complete. It stays for days: a copy of the
 	// database can miss its success.
 	KeepComplete(ctx context.Context, token string) error

@@ -55,6 +55,7 @@ func (r *GlanceRelease) StartWithTLS(t testing.TB, workers int, dsn, folder, add
 func (r *GlanceRelease) launch(t testing.TB, dsn, folder string, further []string, flags ...string) *GlanceServer {
 	t.Helper()
 	r.need(t)
+	noteGlanceDatabase(t, dsn)
 	conf, addr, dir := glanceConfig(t, dsn, folder, further...)
 	command, env := []string{"/usr/bin/python3", cmp.Or(r.script, "/usr/bin/glance-api"), "--config-file", conf}, []string(nil)
 	if r.wsgi != nil {

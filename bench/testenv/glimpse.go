@@ -18,9 +18,12 @@ var Binary = shared(func(t testing.TB) string {
 	return bin
 })
 
+// binaryFolder begins the name of each folder with a binary of this version.
+const binaryFolder = "glimpse-bin-"
+
 // buildNode builds a binary in a new folder. The build inherits the settings of go test, so it reuses the compiled packages.
 func buildNode(env []string, args ...string) (string, error) {
-	dir, err := os.MkdirTemp("", "glimpse-bin-")
+	dir, err := os.MkdirTemp("", binaryFolder)
 	if err != nil {
 		return "", err
 	}
@@ -161,7 +164,8 @@ func (n *Node) SetFile(file string) { n.file = file }
 // Binary returns the path of the binary.
 func (n *Node) Binary() string { return n.bin }
 
-// Start starts the node with additional settings and waits until it is ready.
+// Start starts the node with additional settings and waits until it is ready. The first node beside a Glance
+// claims the database.
 func (n *Node) Start(sets ...string) {
 	n.t.Helper()
 	n.sets = append(n.sets, sets...)
@@ -175,6 +179,7 @@ func (n *Node) Start(sets ...string) {
 		return nil
 	}))
 	check(n.t, n.p.waitUntilReady("http://"+n.Ops+"/readyz"))
+	n.claimFromGlance()
 }
 
 // Stop sends SIGTERM and waits for the end of the process. The test fails if the node

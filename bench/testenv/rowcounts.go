@@ -33,6 +33,7 @@ func CountRows(t testing.TB, binary string, images int) []RowCount {
 	c.node.Start() // creates the tables, and owns them
 	c.node.Stop()
 	c.addImages(store, images)
+	c.node.Claim() // the images are older than the cloud
 	c.exec("SET GLOBAL userstat = 1")
 
 	backup := filepath.Join(t.TempDir(), "backup")

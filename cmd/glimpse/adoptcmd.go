@@ -260,7 +260,8 @@ func (r *adoptReport) finish(output string) error {
 	if c.Trial {
 		fmt.Fprintln(r, "this configuration is for a trial: its nodes never remove or replace stored data")
 	} else {
-		fmt.Fprintln(r, "nodes with this configuration delete data in Glance's stores, also with a copy of the database. For a trial, add --set trial=true")
+		fmt.Fprintln(r, "nodes that are new to this database delete no stored data. "+
+			"When they run with Glance's real database, and never with a copy, run once: glimpse db claim")
 	}
 	actions := r.result.Report.Count(adopt.Action)
 	switch {

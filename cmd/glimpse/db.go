@@ -28,7 +28,7 @@ type dbCmd struct {
 	Check    dbCheck     `cmd:"" help:"Compare the database with the image stores and the caches. Exit code 1 if something disagrees."`
 	Reattach dbReattach  `cmd:"" help:"Give images without data the unused objects that have their hashes, such as after the restore of an old backup."`
 	Purge    dbPurge     `cmd:"" help:"Remove the rows of deleted images and expired tasks. Glance's tables keep them until then."`
-	Claim    dbClaim     `cmd:"" help:"Let the nodes delete stored data after a restore, or after all nodes were killed and replaced. Never run it on a copy whose original is in use."`
+	Claim    dbClaim     `cmd:"" help:"Let the nodes delete stored data: after they have taken over from a Glance, and after a move or a restore of the database. Never run it on a copy whose original is in use."`
 	Metadefs metadefsCmd `cmd:"" help:"Load, export and delete metadata definitions."`
 	Remove   dbRemove    `cmd:"" help:"Drop Glimpse's tables and indexes. Glance's tables stay as they are."`
 }
@@ -40,7 +40,6 @@ type (
 	}
 	dbVersion  struct{ configFlags }
 	dbOptimize struct{ configFlags }
-	dbClaim    struct{ configFlags }
 	dbRemove   struct {
 		configFlags
 		Yes bool `help:"Confirm that manifests, computed hashes and upload attempts are deleted."`
@@ -160,16 +159,6 @@ func (c dbSync) Run(ctx context.Context, out io.Writer) error {
 			fmt.Fprintf(os.Stderr, "an index is missing: %v. Nodes work without the index, and try to add it\n", err)
 		}
 		return printVersion(ctx, out, db)
-	})
-}
-
-func (c dbClaim) Run(ctx context.Context, out io.Writer) error {
-	return c.withSchema(ctx, storage.Writing, func(db *sqlstore.DB) error {
-		nodes, err := db.Claim(ctx)
-		if err == nil {
-			fmt.Fprintf(out, "all nodes of this database may delete stored data now; %d could not before\n", nodes)
-		}
-		return err
 	})
 }
 

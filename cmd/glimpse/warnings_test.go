@@ -22,7 +22,7 @@ func TestCommandsWarnOfDataThatStaysInItsStore(t *testing.T) {
 		file := filepath.Join(dir, "registry.db")
 		testkit.Must(t, sqltest.CreateDatabase(file))
 		s := testService{t: t, sets: []string{"--set", "data_dir=" + dir, "--set", "registry.url=sqlite:" + file}}
-		s.operator("store clean", 0) // otherwise, the database seems to belong to other nodes
+		s.operator("db claim", 0) // otherwise, the database may be a copy
 		db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: "sqlite:" + file})
 		testkit.Must(t, err)
 		// The reaper keeps all data of an image without rows for its locations.

@@ -35,7 +35,7 @@ func TestPackageReplacesGlanceOfDebian(t *testing.T) {
 	if out, err := m.try(t.Context(), adopt); strings.Contains(out, "these tests failed") || strings.Contains(out, "can't") {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	m.run(t, "glimpse db sync && systemctl disable --now glance-api && systemctl enable --now glimpse")
+	m.run(t, "glimpse db sync && systemctl disable --now glance-api && systemctl enable --now glimpse && glimpse db claim")
 	m.check(t, "curl -sf "+api+"/"+first+"/file", "first")
 	second := m.run(t, "id=$("+create+"); echo second | "+upload+"$id/file; echo $id")
 

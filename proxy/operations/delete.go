@@ -217,6 +217,11 @@ func hasOtherLogin(ctx context.Context, st *origin.Store, at backends.Locator) b
 // may run on a copy of the database.
 func (s *Service) CheckMayDelete(ctx context.Context) error { return s.cfg.Registry.CheckMember(ctx) }
 
+// NoteKeptKey records that the encryption key of a deleted image has stayed, so that the claim can list it.
+func (s *Service) NoteKeptKey(ctx context.Context, imageID, keyID string) error {
+	return s.cfg.Registry.NoteKeptKey(ctx, imageID, keyID)
+}
+
 // remove deletes an object. A missing object is not an error.
 func (s *Service) remove(ctx context.Context, st *origin.Store, at backends.Locator) error {
 	if err := st.Backend.Delete(ctx, at); err != nil && !errors.Is(err, backends.ErrNotFound) {

@@ -66,6 +66,40 @@ func TestDeletionsOfAPauseAreMadeUp(t *testing.T) {
 	}
 }
 
+func TestDeadUploadEndsAndIsRepeatedBeforeTheClaim(t *testing.T) {
+	b, ctx := newBench(t, nil), t.Context()
+	db := b.reg.Registry.(*sqltest.Store)
+	m := b.queued(nil)
+	_, err := db.InitSetting(ctx, "secret", "00")
+	testkit.Must(t, errors.Join(err, db.Join(ctx, "n1")))
+	dead, err := db.BeginUpload(ctx, m.ID, "main", "n1")
+	testkit.Must(t, err)
+	key := m.ID + "-" + dead.Token
+	testkit.Must(t, db.SaveLocator(ctx, dead.Token, image.Secret("mem://m/"+key)))
+	b.store.Replace(key, []byte("of the original"))
+	db.ExpireUploadLeases()
+	reaper := registry.Reaper{Uploads: db, Deleter: b.Service, Log: slog.New(slog.DiscardHandler)}
+	for range 3 {
+		if _, err := reaper.RunOnce(ctx); !errors.Is(err, registry.ErrCopiedDatabase) {
+			t.Errorf("the reaper: %v", err)
+		}
+		db.PassDays()
+	}
+	if m, err = db.Get(ctx, m.ID); err != nil || m.Status != image.Queued || b.store.Len() != 1 {
+		t.Fatalf("the image is %s, and %d objects are left: %v", m.Status, b.store.Len(), err)
+	}
+	m, err = b.upload(m, strings.NewReader("again"), 5)
+	testkit.Must(t, err)
+	_, err = db.Claim(ctx)
+	testkit.Must(t, err)
+	b.reap()
+	db.PassDays() // a complete object of an expired upload stays for days
+	b.reap()
+	if data, err := b.read(m); string(data) != "again" || b.store.Len() != 1 {
+		t.Errorf("after the claim, %d objects are left, and the image has %q: %v", b.store.Len(), data, err)
+	}
+}
+
 // Every object must stay for another reason, which stands in another table. Each set of these tables is empty once.
 func TestHalfLoadedDatabaseDeletesNothing(t *testing.T) {
 	b, ctx := newBench(t, nil), t.Context()
@@ -99,7 +133,8 @@ func TestHalfLoadedDatabaseDeletesNothing(t *testing.T) {
 	for set := range 1 << len(tables) {
 		var empty []string
 		clone := db.Copy()
-		testkit.Must(t, clone.Join(ctx, "n1"))
+		_, err := clone.Claim(ctx) // it stands for the original
+		testkit.Must(t, errors.Join(err, clone.Join(ctx, "n1")))
 		for i, table := range tables {
 			if set>>i&1 == 1 {
 				empty = append(empty, table)

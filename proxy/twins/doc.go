@@ -1,13 +1,12 @@
-// Package twins proves that an object may be deleted although it has a twin: a used location with the same type of
-// store and the same key. Stores get new names, paths and servers, so different URLs can lead to one object.
+// Package twins proves that an object may be deleted although it has a twin: a used location with the same key, in the
+// same type of store or in a bucket that both S3 and Swift may offer. Stores get new names, paths and servers, so
+// different URLs can lead to one object.
 //
 // Guard opens both objects, itself or through the node that reaches them (copy.go), and compares them (compare.go).
 // They are different objects if one of these holds (proof.go):
 //   - Their store has ids, as Ceph does, and the ids differ.
 //   - They are files with different times.
 //   - A test object that was written beside one of them is absent beside the other one.
-//
-// A move between stores asks for the same proof if one bucket may have two protocols (protocols.go).
 //
 // Guarantees:
 //   - While an image needs data, its objects go only after a store has confirmed another copy: complete, and not marked

@@ -29,11 +29,21 @@ type Object struct {
 // Place returns the server and the folder, bucket, container or pool that the URL names. Each can be "".
 func (o Object) Place() (server, container string) { return o.server, o.container }
 
-// IsTwin reports whether two locations have the same type of store and the same key. Stores move and get new names, so
-// only the stores can tell whether twins are one object; see package proxy/twins.
+// IsTwin reports whether two locations have the same key, and the same type of store or one bucket with two protocols.
+// Stores move and get new names, so only the stores can tell whether twins are one object; see package proxy/twins.
 func (l Location) IsTwin(o Location) bool {
 	a, b := ParseObject(l.URL), ParseObject(o.URL)
-	return a.kind == b.kind && a.Key == b.Key
+	//mutate:replace proxy/twins.TestOneBucketWithTwoProtocolsHasOneObject || a.bucket() != "" => || false
+	return a.Key == b.Key && (a.kind == b.kind || a.bucket() != "" && a.bucket() == b.bucket())
+}
+
+// bucket returns the name under which a server such as RadosGW can offer the container in both S3 and Swift, or "".
+func (o Object) bucket() string {
+	if o.kind != "s3" && o.kind != "swift" {
+		return ""
+	}
+	name := Unescape(o.container)
+	return name[strings.LastIndexByte(name, ':')+1:] // in S3, the tenant may precede the name
 }
 
 // MayShareObject reports whether two locations name the same object. It returns true also if that

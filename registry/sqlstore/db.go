@@ -41,6 +41,9 @@ type Config struct {
 	// Trial refuses every deletion of stored data with registry.ErrTrial.
 	Trial bool
 
+	// Host is a part of the place at which a node may delete stored data.
+	Host Host
+
 	// Held lets Open succeed without the server. Every operation fails as in an outage until Admit. SQLite can't be held.
 	Held bool
 
@@ -81,6 +84,8 @@ type DB struct {
 	shares    *pause.Slots  // by image
 	asked     chan struct{} // see Asked
 
+	birth func(context.Context, engine.Querier) int64 // of pool; tests in virtual time have their own
+
 	undecryptable atomic.Pointer[registry.ImageLocation] // see UndecryptableImage
 
 	user              atomic.Pointer[user]
@@ -108,7 +113,7 @@ func Open(ctx context.Context, cfg Config) (*DB, error) {
 		return nil, err
 	}
 	db := &DB{config: cfg, pool: pool, dialect: pool.Dialect, urlCipher: urls, diskNames: newDiskNames()}
-	db.asked = make(chan struct{}, 1)
+	db.asked, db.birth = make(chan struct{}, 1), pool.Birth
 	db.scans.turn = make(chan struct{}, 1)
 	db.shares = newShares(cfg.MaxOpenConns)
 	addParts(db)

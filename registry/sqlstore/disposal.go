@@ -34,11 +34,10 @@ func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Dispos
 	if err != nil {
 		return registry.KeepObject, err
 	}
+	var refusal error
 	err = db.withLockedUpload(ctx, "reap upload", token, func(w *writer, a lockedUpload, old *record) error {
 		may, w.scan = registry.KeepObject, scan
-		refusal := w.checkDeleter()
-		//mutate:false proxy/operations.TestCopyOfDatabaseDeletesNothing
-		if refusal != nil && !errors.Is(refusal, registry.ErrTrial) {
+		if refusal = w.checkDeleter(); !registry.MayEndUploads(refusal) {
 			return refusal
 		}
 		if a.State == registry.UploadDone && a.imageDeleted && a.LeaseUntil.UnixMicro() != dueLease { // the walk has found the upload
@@ -66,7 +65,8 @@ func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Dispos
 			w.setUploadState(a, registry.UploadClean)
 			return nil
 		}
-		if refusal != nil { // a trial only queues the image again
+		//mutate:false proxy/operations.TestCopyOfDatabaseDeletesNothing
+		if refusal != nil { // the image is queued again, and the data waits
 			return nil
 		}
 		if may, err = w.decide(a, k, name); err == nil {
@@ -84,6 +84,8 @@ func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Dispos
 		return registry.KeepObject, nil
 	case err != nil:
 		return registry.KeepObject, err
+	case refusal != nil && !errors.Is(refusal, registry.ErrTrial):
+		return registry.KeepObject, refusal
 	}
 	return may, nil
 }

@@ -11,10 +11,10 @@ import (
 	"glimpse/registry/sqlstore/internal/engine"
 )
 
-// A copy of the database refers to the data of the original. No database can know that it is a copy, so this rule is a guess:
+// A copy of the database refers to the data of the original. No database can know that it is a copy, so:
 //
-//  1. Only the nodes that the database lists as its owners delete stored data.
-//  2. A node that starts becomes an owner if the database lists no node, or only owners that have stopped cleanly.
+//  1. Only the nodes that the database lists as its owners delete stored data, and only at their places; see seats.go.
+//  2. A node that starts becomes an owner in a new cloud, or as the heir of owners that have stopped cleanly.
 //  3. Every other node waits until an owner works with this database, or until an operator claims the database.
 //
 // The list is the table glimpse_members, so a loaded dump replaces it. Each transaction that permits a deletion reads the list.
@@ -48,6 +48,7 @@ const (
 // user is the process that uses the database. Without a user, the list is not checked.
 type user struct {
 	node    string
+	place   string // "": unknown; see seats.go
 	began   time.Time
 	command bool
 	since   int64 // of a command, which has no row
@@ -56,13 +57,14 @@ type user struct {
 // Join adds a node to the list when it starts, after the cluster secret exists. On a full disk, a known node serves images,
 // and Attend does the rest later.
 func (db *DB) Join(ctx context.Context, node string) error {
-	db.user.Store(&user{node: node, began: time.Now()})
+	u := db.newUser(node)
+	db.user.Store(u)
 	err := db.write(ctx, "join", func(w *writer) error {
 		w.openList()
-		// A trial must not become the owner of the images in a dump: its deletions would follow as soon as the setting is gone.
-		//mutate:replace TestTrialDoesNotBecomeOwner !db.config.Trial => true
-		isOwner := w.isAbandoned() && (!db.config.Trial || w.Row("SELECT 1 FROM images LIMIT 1") == nil)
-		w.saveRunning(node, isOwner)
+		isOwner := w.isKnown(u) || w.mayTakeOver(u)
+		if w.takeSeat(u, isOwner); isOwner && !db.config.Trial {
+			w.settleSeat(u)
+		}
 		w.insertIdleNode(node)
 		return nil
 	})
@@ -77,7 +79,8 @@ func (db *DB) Join(ctx context.Context, node string) error {
 // Visit is Join for a command with the data folder of a node. The command does not enter the list, and changes nothing for the
 // nodes. It may delete if this node is an owner or would become one, or after a heartbeat of an owner.
 func (db *DB) Visit(ctx context.Context, node string, writes bool) error {
-	u := &user{node: node, began: time.Now(), command: true}
+	u := db.newUser(node)
+	u.command = true
 	err := db.write(ctx, "visit", func(w *writer) error {
 		if writes && !w.hasOwners() { // otherwise the uploads of the command would later look like those of a node
 			w.openList()
@@ -96,7 +99,7 @@ func (db *DB) Attend(ctx context.Context) error {
 		return nil
 	}
 	done := db.pool.Observe("attend")
-	s, err := db.readStanding(ctx, db.pool, u.node)
+	s, err := db.readStanding(ctx, db.pool, u)
 	done()
 	if err != nil {
 		return db.pool.Wrap(ctx, "attend", err)
@@ -130,17 +133,14 @@ func (db *DB) checkAfter(ctx context.Context, op string, fn func(*writer)) (refu
 
 // checkDeleter is the condition for every deletion of stored data.
 func (w *writer) checkDeleter() error {
-	u, node := w.db.user.Load(), ""
+	u := w.db.user.Load()
 	//mutate:replace registry/delegate.TestCallerReadsItsOwnPermissionToDelete isCall && => isCall && false &&
 	if c, isCall := registry.CallOf(w.Ctx); isCall && u != nil {
 		u = &user{node: c.Node}
 	}
-	if u != nil {
-		node = u.node
-	}
-	s := w.standing(node)
+	s := w.standing(u)
 	if u != nil && u.command && !s.confirmed {
-		s.confirmed = w.isAbandoned() || w.hasOwnerBeatAfter(u.since)
+		s.confirmed = w.hasOwnerBeatAfter(u.since) || w.isKnown(u) || w.mayTakeOver(u)
 	}
 	return cmp.Or(w.Err(), w.db.refuseDeletion(u, s))
 }
@@ -151,16 +151,19 @@ func (w *writer) attend(u *user) {
 	if w.insertIdleNode(u.node) {
 		w.waitAgain(u.node)
 	}
-	switch s := w.standing(u.node); {
-	case !s.runs: // a dump was loaded, or another node took this one for dead
-		w.saveRunning(u.node, false)
+	switch s := w.standing(u); {
+	case !s.hasSeat: // a dump was loaded
+		w.takeSeat(u, w.isKnown(u))
+	case !s.runs: // the same, or a claim, or another node took this one for dead
+		w.takeSeat(u, s.confirmed)
 	case s.metOwner: // owners of earlier versions admit nobody
-		w.saveRunning(u.node, true)
+		w.takeSeat(u, true)
 	}
-	s := w.standing(u.node)
+	s := w.standing(u)
 	if w.db.config.Trial || !s.isOwner() {
 		return
 	}
+	w.settleSeat(u)
 	if !s.hasSeal { // a node of 0.3.0 has removed it
 		w.openList()
 	}
@@ -183,13 +186,15 @@ func (db *DB) Leave(ctx context.Context) error {
 		w.openList()
 		w.attend(u)
 		now := w.listTime()
-		if !db.config.Trial && w.standing(u.node).isOwner() {
+		if !db.config.Trial && w.standing(u).isOwner() {
 			w.listNodes("SELECT id FROM glimpse_nodes", now)
 			// A node without heartbeats still reports its cache. If it was only silent, Attend corrects the row.
 			w.Exec("UPDATE glimpse_members SET since = ? WHERE "+seemsToRun+" AND node NOT IN (SELECT id FROM glimpse_nodes WHERE beat > ?)"+
 				" AND node NOT IN (SELECT c.node FROM glimpse_caching_nodes c WHERE c.expires > ?"+
 				" AND c.node NOT IN (SELECT id FROM glimpse_nodes WHERE ttl >= 0))", -now, now-silenceTime.Microseconds(), now)
 			w.Exec("DELETE FROM glimpse_members WHERE since < 0 AND since > ? AND NOT "+isSeal, stoppedAge.Microseconds()-now)
+			w.removeEmptySeats()
+			w.saveRow(w.heirRow(u), true, -now)
 		}
 		w.Exec("UPDATE glimpse_members SET since = ? WHERE node = ?", -now, u.node)
 		w.Exec("DELETE FROM glimpse_nodes WHERE id = ? AND ttl < 0", u.node)
@@ -197,7 +202,8 @@ func (db *DB) Leave(ctx context.Context) error {
 	})
 }
 
-// Claim makes all nodes of this database owners, and declares its tables complete. It returns the number of nodes that waited.
+// Claim makes all nodes of this database owners, or else the next node that starts. It also declares the tables
+// complete. It returns the number of nodes that waited.
 func (db *DB) Claim(ctx context.Context) (nodes int, err error) {
 	err = db.write(ctx, "claim", func(w *writer) error {
 		w.Exec("DELETE FROM glimpse_members WHERE " + isSeal)
@@ -205,9 +211,13 @@ func (db *DB) Claim(ctx context.Context) (nodes int, err error) {
 		now := w.listTime()
 		w.listNodes("SELECT id FROM glimpse_nodes", now)
 		// The nodes that run will correct their rows, except a single node of 0.3.0.
-		w.Exec("UPDATE glimpse_members SET since = ? WHERE confirmed = 1 OR node IN (SELECT id FROM glimpse_nodes)"+
-			" OR node NOT IN (SELECT node FROM glimpse_caching_nodes WHERE expires > ?)", -now, now)
+		w.Exec("UPDATE glimpse_members SET since = ? WHERE "+isNode+" AND (confirmed = 1"+
+			" OR node IN (SELECT id FROM glimpse_nodes)"+
+			" OR node NOT IN (SELECT node FROM glimpse_caching_nodes WHERE expires > ?))", -now, now)
 		nodes = w.admitWaiting()
+		w.saveRow(w.claimRow(), true, -now)
+		w.Exec("DELETE FROM glimpse_setting WHERE name = ?", oldestSetting)
+		w.noteOldestImage()
 		w.acceptHolds()
 		return nil
 	})
@@ -223,7 +233,7 @@ func (db *DB) CheckOwners(ctx context.Context) (reason, err error) {
 		}
 		reason = nil
 		since := w.Value("SELECT MAX(ABS(since)) FROM glimpse_members WHERE confirmed = 0")
-		if w.standing("").foreignSeal || since.Valid && !w.hasOwnerBeatAfter(since.Int()) {
+		if w.standing(nil).isForeign || since.Valid && !w.hasOwnerBeatAfter(since.Int()) {
 			reason = registry.ErrCopiedDatabase
 		}
 		return nil
@@ -238,8 +248,10 @@ func (w *writer) openList() {
 	if w.Exec("UPDATE glimpse_members SET since = ? WHERE "+isSeal, -now) > 0 {
 		return
 	}
-	// Earlier versions had no list, so their heartbeats and uploads name the owners.
-	if !w.hasOwners() && !w.hasStoppedCluster() {
+	// Earlier versions had no list, so their heartbeats and uploads name the owners. A backup lacks their places.
+	isRestored := w.Row("SELECT 1 FROM glimpse_members WHERE node = ?", restoredMember) != nil
+	//mutate:replace TestRestoredDatabaseNeedsClaimAlsoForItsNodes !isRestored => (!isRestored || true)
+	if !w.hasOwners() && !w.hasStoppedCluster() && !isRestored {
 		w.listNodes("SELECT id FROM glimpse_nodes WHERE ttl >= 0", now)
 		w.listNodes("SELECT DISTINCT node FROM glimpse_uploads WHERE LENGTH(node) <= 64", now)
 	}
@@ -262,13 +274,6 @@ func (w *writer) listNodes(query string, now int64) {
 	}
 }
 
-// saveRunning records that a node runs. An owner stays one.
-func (w *writer) saveRunning(node string, isOwner bool) {
-	now := w.listTime()
-	w.Exec("INSERT INTO glimpse_members (node, confirmed, since) VALUES (?, ?, ?)"+
-		w.db.dialect.OnDuplicateKey("node", "confirmed = (confirmed OR ?), since = ?"), node, isOwner, now, isOwner, now)
-}
-
 // waitAgain is called after a load of the table of nodes. Its heartbeats were sent to another database.
 func (w *writer) waitAgain(node string) {
 	w.Exec("UPDATE glimpse_members SET since = ? WHERE node = ? AND confirmed = 0", w.listTime(), node)
@@ -276,7 +281,9 @@ func (w *writer) waitAgain(node string) {
 
 func (w *writer) admitWaiting() (nodes int) {
 	w.Exec("DELETE FROM glimpse_members WHERE node = ?", restoredMember)
-	return int(w.Exec("UPDATE glimpse_members SET confirmed = 1 WHERE confirmed = 0"))
+	nodes = int(w.Exec("UPDATE glimpse_members SET confirmed = 1 WHERE confirmed = 0 AND " + isNode))
+	w.Exec("UPDATE glimpse_members SET confirmed = 1 WHERE confirmed = 0")
+	return nodes
 }
 
 // listTime returns the time for the list. The clock of a copy may be behind that of the original, so all heartbeats in the table

@@ -145,8 +145,10 @@ func TestCommandsAreNoMembers(t *testing.T) {
 			return db
 		}
 		first := visit("n1")
+		checkRefusal(t, "a command in a new cloud", first, nil)
 		dbtest.Upload(t, first, "a", "key") // by n1, as glimpse store copy does
-		checkRefusal(t, "a command before the first node", first, nil)
+		checkRefusal(t, "a command with the folder of no node", first, registry.ErrCopiedDatabase)
+		claim(t, first)
 		db := startNode(t, Config{URL: url}, "node")
 		checkRefusal(t, "the first node", db, nil)
 		checkRefusal(t, "a command with the folder of an owner", visit("node"), nil)

@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -14,6 +15,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/sqlstore/internal/dbtest"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // Nodes of this version and of 0.3.0 start, stop and fail at random, in an original and in a test cloud that gets dumps of it.
@@ -33,7 +35,7 @@ func TestCleanStopRecordsEndOfOldNodeAfterClaim(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		c.settle()
 		c.stop(c.nodes[1])
-		next := openDB(t, c.db.config)
+		next := c.open()
 		testkit.Must(t, next.Join(t.Context(), "next"))
 		if err := next.Attend(t.Context()); err != nil {
 			t.Errorf("the node that replaces the cluster: %v", err)
@@ -46,11 +48,11 @@ func TestCleanStopOfOldNodeCountsAfterCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCloud(t, testkit.Rand(t), new([]string), "original", false)
 		c.start(false)
-		downgraded := &modelNode{id: c.nodes[0].id, db: openDB(t, c.db.config), old: true}
+		downgraded := &modelNode{id: c.nodes[0].id, db: c.open(), old: true}
 		c.kill(c.nodes[0])
 		c.joinOld(downgraded)
 		c.stop(downgraded)
-		next := openDB(t, c.db.config)
+		next := c.open()
 		testkit.Must(t, next.Join(t.Context(), "next"))
 		if err := next.Attend(t.Context()); err != nil {
 			t.Errorf("the node that replaces it: %v", err)
@@ -99,6 +101,7 @@ type modelCloud struct {
 	clustered bool
 	nodes     []*modelNode
 	isCopy    bool
+	born      time.Time
 	// crashed is the time of the last crash that no clean stop has made up for.
 	crashed time.Time
 }
@@ -113,10 +116,18 @@ type modelNode struct {
 
 func newCloud(t *testing.T, r *rand.Rand, history *[]string, name string, clustered bool) *modelCloud {
 	c := &modelCloud{t: t, r: r, history: history, name: name, clustered: clustered, path: filepath.Join(dbtest.MemoryDir(t), "db")}
-	c.db = openSyncedDB(t, Config{URL: "sqlite:" + c.path})
+	c.db, c.born = openSyncedDB(t, Config{URL: "sqlite:" + c.path}), time.Now()
+	time.Sleep(2 * time.Second)
 	_, err := c.db.InitSetting(t.Context(), "secret", name)
 	testkit.Must(t, err)
 	return c
+}
+
+// open connects another process to the database, which was born in virtual time.
+func (c *modelCloud) open() *DB {
+	db := openDB(c.t, c.db.config)
+	db.birth = func(context.Context, engine.Querier) int64 { return c.born.UnixMicro() }
+	return db
 }
 
 // note also lets time pass, as every step of a real node does.
@@ -144,7 +155,7 @@ func (c *modelCloud) change() {
 		c.kill(all[0])
 	case event == 8:
 		c.note("a command runs on another machine")
-		db := openDB(c.t, c.db.config)
+		db := c.open()
 		testkit.Must(c.t, db.Visit(c.t.Context(), "command", true))
 		if err := db.CheckMember(c.t.Context()); c.isCopy && err == nil {
 			c.t.Fatal("a command deletes in the copy")
@@ -168,7 +179,7 @@ func (c *modelCloud) start(old bool) {
 		c.nodes = append(c.nodes, n)
 	}
 	c.note("%s starts (0.3.0: %v)", n.id, old)
-	n.db, n.old, n.deletes = openDB(c.t, c.db.config), old, false
+	n.db, n.old, n.deletes = c.open(), old, false
 	n.epoch++
 	if old {
 		c.joinOld(n)
@@ -248,6 +259,9 @@ func (c *modelCloud) load(original *modelCloud) {
 		dbtest.ExecAll(c.t, c.db.pool, fmt.Sprintf("ATTACH '%s' AS dump; DELETE FROM main.%s; INSERT INTO main.%[2]s SELECT * FROM dump.%[2]s; DETACH dump",
 			original.path, table))
 		c.isCopy = c.isCopy || table == "glimpse_members"
+		if table == "glimpse_setting" {
+			c.born = time.Now()
+		}
 		if c.r.IntN(2) == 0 {
 			c.settle()
 			c.checkNobodyDeletes()
@@ -296,7 +310,7 @@ func (c *modelCloud) checkOriginal() {
 		c.t.Fatalf("the pause has the reason %v, %v", reason, err)
 	}
 	c.note("claim")
-	_, err := c.db.Claim(c.t.Context())
+	_, err := c.open().Claim(c.t.Context())
 	testkit.Must(c.t, err)
 	if c.settle(); slices.ContainsFunc(c.running(), isPaused) {
 		c.t.Fatal("the claim has not ended the pause")

@@ -45,7 +45,7 @@ func TestHeartbeatAfterLoadedDumpListsNodeFirst(t *testing.T) {
 		sendBeat(t, db, "node")
 		dbtest.ExecAll(t, db.pool, "DELETE FROM glimpse_members WHERE node = 'node'")
 		sendBeat(t, db, "node")
-		if s, err := db.readStanding(t.Context(), db.pool, "node"); err != nil || !s.runs || s.confirmed {
+		if s, err := db.readStanding(t.Context(), db.pool, db.newUser("node")); err != nil || !s.runs || s.confirmed {
 			t.Errorf("%+v, %v", s, err)
 		}
 	})

@@ -13,6 +13,7 @@ import (
 
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/proxy/consistency"
 	"glimpse/proxy/delivery"
 	"glimpse/proxy/identity"
@@ -162,7 +163,7 @@ func (p Parts) findDoubtfulSettings(ctx context.Context, c config.Config, r *Rep
 	for _, w := range c.Warnings {
 		r.Find(SettingDoubtful, "", w.Cause, w.Remedy)
 	}
-	findOpenKeys(c, isInContainer(), r)
+	findOpenKeys(c, datadir.IsInContainer(), r)
 	files, clients := delivery.FileLimit()
 	judgeFileLimit(files, clients, c.Limits.MaxConnections, r)
 	if why := p.DirectObstacle(c); why != "" {

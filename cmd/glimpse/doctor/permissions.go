@@ -99,9 +99,3 @@ func othersReach(folder string) bool {
 	parent := filepath.Dir(folder)
 	return othersMay(folder, 0o001) && (parent == folder || othersReach(parent))
 }
-
-// isInContainer knows the marks of Kubernetes, Docker and Podman.
-func isInContainer() bool {
-	exists := func(mark string) bool { _, err := os.Stat(mark); return err == nil }
-	return os.Getenv("KUBERNETES_SERVICE_HOST") != "" || exists("/.dockerenv") || exists("/run/.containerenv")
-}

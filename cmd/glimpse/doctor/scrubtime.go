@@ -26,7 +26,7 @@ func describeScrubbing(ctx context.Context, c config.Config, db *sqlstore.DB) (n
 	case err != nil:
 		notes = append(notes, fmt.Sprintf("the images that are due after api.scrub_time were not counted (%v)", err))
 	case due > 0:
-		notes = append(notes, count+": a running node deletes their data within minutes, except in a trial")
+		notes = append(notes, count+": a running node deletes their data within minutes, once the database is claimed")
 	case isUnknown:
 		notes = append(notes, count)
 	}

@@ -147,6 +147,7 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 func (n *Node) openOperatorAPI(ctx context.Context) (err error) {
 	c := n.config
 	n.runner = periodic.New(periodic.Config{Leases: n.db, Node: cmp.Or(c.NodeName(), n.id), Log: n.log, Limits: serviceLimits(c), ClientBytes: n.clientBytes})
+	n.health.deletionPause.runner.Store(n.runner)
 	n.metrics.registerServices(n.runner)
 	n.metrics.registerFeature(directDescs, n.directCounts)
 	n.metrics.registerFeature(compressionDescs, n.compressionCounts)

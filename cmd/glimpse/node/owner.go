@@ -11,7 +11,10 @@ import (
 )
 
 // deletionPause is the last known reason why the node deletes no stored data. It is only for operators, and permits nothing.
-type deletionPause struct{ last atomic.Pointer[error] }
+type deletionPause struct {
+	last   atomic.Pointer[error]
+	runner atomic.Pointer[periodic.Runner] // nil during the start
+}
 
 func (p *deletionPause) reason() error {
 	if err := p.last.Load(); err != nil {
@@ -51,12 +54,21 @@ func (n *Node) joinOwners(ctx context.Context) error {
 	if n.config.Trial {
 		n.notePause(ctx, registry.ErrTrial)
 	}
-	n.inBackground(func(ctx context.Context) {
-		for pause.For(ctx, registry.AttendInterval) == nil {
-			n.notePause(ctx, n.db.Attend(ctx))
-		}
-	})
+	n.inBackground(n.attend)
 	return nil
+}
+
+// attend keeps the node in the list. At the end of a pause, the node catches up with the deletions at once.
+func (n *Node) attend(ctx context.Context) {
+	for wasPaused := false; pause.For(ctx, registry.AttendInterval) == nil; {
+		result := n.db.Attend(ctx)
+		n.notePause(ctx, result)
+		if runner := n.health.deletionPause.runner.Load(); wasPaused && result == nil && runner != nil {
+			runner.Retry("reaper")
+			runner.Retry("scrubber")
+		}
+		wasPaused = result != nil && (wasPaused || errors.Is(result, registry.ErrPaused))
+	}
 }
 
 func (n *Node) notePause(ctx context.Context, result error) {

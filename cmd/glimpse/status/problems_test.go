@@ -114,7 +114,7 @@ func TestFormerAdviceToClaimCopyIsReplaced(t *testing.T) {
 	})
 	text, err = json.Marshal(r)
 	testkit.Must(t, err)
-	if s := string(text); strings.Contains(s, "gone for good") || strings.Contains(s, "claim") {
+	if s := string(text); strings.Contains(s, "gone for good") || !strings.Contains(s, "Only if no Glance") {
 		t.Error(s)
 	}
 	if p := r.Problems; len(p) != 1 || len(p[0].Nodes) != 2 || p[0].Text != registry.ErrCopiedDatabase.Error() {

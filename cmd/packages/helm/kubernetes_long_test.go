@@ -41,6 +41,10 @@ func TestChartOnKubernetes(t *testing.T) {
 		r.client.Transport.(*http.Transport).TLSClientConfig = &tls.Config{InsecureSkipVerify: true}
 		r.get("https://" + r.kubectl("get service glance-api -o jsonpath={.spec.clusterIP}") + ":9292/v2/images")
 	})
+	t.Run("one pod without a volume", func(t *testing.T) {
+		t.Parallel()
+		claimOnlyOnce(t, k)
+	})
 	t.Run("cluster beside Glance", func(t *testing.T) {
 		t.Parallel()
 		r := installLastRelease(t, k)
@@ -64,6 +68,35 @@ func TestChartOnKubernetes(t *testing.T) {
 		r.checkDownload(image)
 		r.awaitCommand("top --check")
 	})
+}
+
+// claimOnlyOnce installs a release on the database of a former one, and later kills its only pod.
+func claimOnlyOnce(t *testing.T, k *testenv.Kubernetes) {
+	t.Helper()
+	values := "--values glimpse/examples/single-node.yaml" +
+		" --set image.tag=new,persistence.enabled=false,config.registry.url=" + k.MariaDB(t)
+	former := newRelease(t, k, "former", values)
+	former.helm("install glimpse glimpse")
+	former.awaitNodes(1)
+	_, _, err := former.send("POST", former.images(), []byte("{}"), http.Header{"Content-Type": {"application/json"}})
+	testkit.Must(t, err)
+	former.kubectl("delete statefulset glimpse --cascade=foreground")
+
+	r := newRelease(t, k, "claimed", values)
+	r.helm("install glimpse glimpse")
+	r.awaitNodes(1)
+	r.await(func() error {
+		out, err := r.tryKubectl(inPod + "service run reaper")
+		if !strings.Contains(fmt.Sprint(out, err), "glimpse db claim") {
+			return fmt.Errorf("the new release does not ask for the claim: %s", fmt.Sprint(out, err))
+		}
+		return nil
+	})
+	r.Shell(t, strings.ReplaceAll(testenv.DocBlocks(t, "console")["chartclaim"], "openstack", r.namespace))
+	r.awaitCommand("service run reaper")
+	r.kubectl("delete pod glimpse-0 --grace-period=1") // the node is killed during limits.shutdown_delay
+	r.awaitNodes(1)
+	r.awaitCommand("service run reaper")
 }
 
 // enlargeVolumes follows the message of the chart.

@@ -17,7 +17,7 @@ var allowed = map[string][]string{
 	"cmd/glimpse/diagnosis": {"cmd/glimpse/config", "proxy/...", "cluster", "cachestore/disk", "registry/...", "backends/..."},
 	"cmd/glimpse/doctor": {
 		"cmd/glimpse/diagnosis", "cmd/glimpse/config", "cmd/glimpse/client/imageapi", "proxy/...", "cluster", "cluster/membership",
-		"registry/...", "backends/...",
+		"cmd/glimpse/internal/datadir", "registry/...", "backends/...",
 	},
 	"cmd/glimpse/internal/datadir":     {"cmd/glimpse/config", "cmd/glimpse/unixsocket", "cachestore/disk", "cachestore/vfs/...", "registry/pause"},
 	"cmd/glimpse/internal/activity":    {"proxy/history", "cluster", "registry", "registry/image", "registry/sqlstore"},

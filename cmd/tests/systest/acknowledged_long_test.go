@@ -297,6 +297,7 @@ func (c *sharedCloud) useOldBackup() {
 		}
 		c.change(c.db, "UPDATE glimpse_caching_nodes SET expires = 0") // nodes that were killed and replaced count for 90 seconds
 		db("restore", "--replace", load)
+		db("claim")
 		for _, n := range c.nodes {
 			n.Start()
 		}

@@ -84,6 +84,7 @@ func TestAdoptedConfigurationStartsNode(t *testing.T) {
 
 	n := testenv.NewGlimpseFromFile(t, output, dir, api, ops)
 	n.Start()
+	n.Claim()
 	ours := on(t, n.API).withToken(k.Token(t, "admin", "secret", "admin"))
 	ours.checkDownload(first, file)
 	second := ours.create("second", "raw")

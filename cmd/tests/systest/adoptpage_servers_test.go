@@ -130,6 +130,12 @@ func TestPageLeadsFromGlanceToClusterAndBack(t *testing.T) {
 		m.run("join")
 	}
 	waitForCluster(t, nodes...)
+	if out := machines[1].run("claim"); !strings.Contains(out, "; 3 could not before") {
+		t.Errorf("the nodes have not waited for the claim: %s", out)
+	}
+	for _, n := range nodes {
+		waitUntilDeletes(t, n)
+	}
 	machines[2].run("doctor")
 	if page.commands > 10 || page.keys > 3 {
 		t.Errorf("the way to the cluster has %d commands and %d keys", page.commands, page.keys)

@@ -73,6 +73,25 @@ func checkKollaFiles(t *testing.T, image, log string) {
 	}
 }
 
+// checkClaimSteps deletes an image of Glance, whose file goes only after the commands of the pages for Kolla-Ansible
+// and OpenStack-Ansible. Both run the same script, and the test stands in for their way to the container.
+func checkClaimSteps(t *testing.T, a api, file string, paths *strings.Replacer) {
+	t.Helper()
+	if code, body := a.text("DELETE", "/v2/images/"+filepath.Base(file), ""); code != 204 {
+		t.Fatalf("%d %s", code, body)
+	}
+	_, err := os.Stat(file)
+	testkit.Must(t, err)
+	const transport = `ansible() { eval "${@: -1}"; }; docker() { [ "$1 $2" = "exec glance_api" ] && "${@:3}"; }` + "\n"
+	for _, block := range []string{"kollaclaim", "ansibleclaim"} {
+		out := testenv.Run(t, nil, "bash", "-c", transport+paths.Replace(testenv.DocBlocks(t, "console")[block]))
+		if !strings.Contains(out, "may delete stored data now") {
+			t.Errorf("%s: %s", block, out)
+		}
+	}
+	waitUntilGone(t, file)
+}
+
 // In Kolla's container, a node of a cluster runs with the configuration of Glance, whether Kolla starts Glance itself or
 // uWSGI. With the file use-glance, Kolla's command runs, and Glance serves the images of the node.
 func TestKollaContainerRunsNodeOrGlance(t *testing.T) {
@@ -151,8 +170,14 @@ func TestKollaContainerRunsNodeOrGlance(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "in")
 	random(t, file, 5<<20+3)
 	glance := "glance-api --config-file " + conf
+	former := testenv.Glance(t, dsn, filepath.Join(dir, "images"))
+	inherited := on(t, former.Addr).create("of Glance", "raw")
+	on(t, former.Addr).upload(inherited, file)
+	former.Stop()
 	stop := start("http://"+address, glance)
 	a := on(t, address)
+	checkClaimSteps(t, a, filepath.Join(dir, "images", inherited), strings.NewReplacer(
+		"/opt/glimpse", files, "/var/lib/glance/glimpse", filepath.Join(dir, "data")))
 	id := a.create("first", "raw")
 	a.upload(id, file)
 	if code, body := a.text("GET", "/glimpse/v1/nodes", ""); code != 200 || !strings.Contains(body, address) {

@@ -1,6 +1,10 @@
 package systest
 
 import (
+	"database/sql"
+	"errors"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -33,7 +37,8 @@ func TestSuccessorDeletesAfterStopOrClaim(t *testing.T) {
 
 	n = testenv.Glimpse(t, sets...)
 	advisesSafely := func(text string) bool {
-		return strings.Contains(text, "Copies of the database") && !strings.Contains(text, "db claim")
+		return strings.Contains(text, "Copies of the database") &&
+			strings.Contains(text, "with another database, run: glimpse db claim")
 	}
 	if err := runService(t, n, "reaper"); err == nil || !advisesSafely(err.Error()) {
 		t.Errorf("the reaper after a crash: %v", err)
@@ -43,4 +48,96 @@ func TestSuccessorDeletesAfterStopOrClaim(t *testing.T) {
 	}
 	run(elsewhere, "db", "claim")
 	testkit.Must(t, runService(t, n, "reaper"))
+}
+
+// waitUntilDeletes waits until the node may delete stored data, and its status says so.
+func waitUntilDeletes(t *testing.T, n *testenv.Node) {
+	t.Helper()
+	testkit.WaitUntil(t, "the node may delete stored data", func() bool {
+		return runService(t, n, "reaper") == nil && !asksForClaim(t, n)
+	})
+}
+
+func asksForClaim(t *testing.T, n *testenv.Node) bool {
+	t.Helper()
+	_, status := on(t, n.Ops).text("GET", "/status.json", "")
+	return strings.Contains(status, "glimpse db claim")
+}
+
+func waitUntilGone(t *testing.T, file string) {
+	t.Helper()
+	testkit.WaitUntil(t, "the data is deleted", func() bool {
+		_, err := os.Stat(file)
+		return errors.Is(err, fs.ErrNotExist)
+	})
+}
+
+// storeImage uploads an image to a node whose store is in the folder, and returns the file of the image.
+func storeImage(t *testing.T, n *testenv.Node, folder string) string {
+	t.Helper()
+	a, data := on(t, n.API), filepath.Join(t.TempDir(), "image")
+	random(t, data, 1000)
+	id := a.create("image", "raw")
+	a.upload(id, data)
+	return filepath.Join(folder, id)
+}
+
+// deletesData deletes the image of a file, and reports whether the file is gone.
+func deletesData(t *testing.T, n *testenv.Node, file string) bool {
+	t.Helper()
+	if code, body := on(t, n.API).text("DELETE", "/v2/images/"+filepath.Base(file), ""); code != 204 {
+		t.Fatalf("%d %s", code, body)
+	}
+	for _, service := range []string{"scrubber", "reaper"} {
+		_ = runService(t, n, service) // they refuse on a copy
+	}
+	_, err := os.Stat(file)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+func TestCopyKeepsDataOfOriginalUntilClaim(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"of a Glance", "from a stop", "on a cloned machine"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			folder := t.TempDir()
+			sets := []string{"stores.main.path=" + folder, "stores.main.shared=true", "api.delayed_delete=true"}
+			original, other := testenv.Glimpse(t, sets...), testenv.NewGlimpse(t, sets...)
+			file := storeImage(t, original, folder)
+			if kind == "from a stop" {
+				original.Stop()
+			}
+			db, err := sql.Open("sqlite", filepath.Join(original.Dir, "registry.db")+"?_pragma=busy_timeout(120000)")
+			testkit.Must(t, err)
+			_, err = db.Exec("VACUUM INTO ?", filepath.Join(other.Dir, "registry.db"))
+			testkit.Must(t, errors.Join(err, db.Close()))
+			switch kind {
+			case "of a Glance":
+				testenv.Run(t, nil, testenv.Binary(t), append([]string{"db", "remove", "--yes"}, other.Args()...)...)
+			case "on a cloned machine":
+				id, err := os.ReadFile(filepath.Join(original.Dir, "node-id"))
+				testkit.Must(t, errors.Join(err, os.WriteFile(filepath.Join(other.Dir, "node-id"), id, 0o600)))
+			}
+			other.Start()
+			if deletesData(t, other, file) {
+				t.Fatal("the copy has deleted the data of the original")
+			}
+			testkit.WaitUntil(t, "the status asks for the claim", func() bool { return asksForClaim(t, other) })
+			other.Claim()
+			waitUntilGone(t, file) // the scrubber's own next run is minutes away
+		})
+	}
+}
+
+// The node has the default settings of make run and of the container.
+func TestRestartsNeedNoClaim(t *testing.T) {
+	t.Parallel()
+	n := testenv.Glimpse(t)
+	for _, stop := range []func(){n.Kill, n.Stop, n.Kill} {
+		file := storeImage(t, n, filepath.Join(n.Dir, "images"))
+		stop()
+		if n.Start(); !deletesData(t, n, file) {
+			t.Fatal("the node deletes nothing after its restart")
+		}
+	}
 }

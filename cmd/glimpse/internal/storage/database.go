@@ -15,6 +15,7 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/proxy/caching"
 	"glimpse/proxy/notifications"
 	"glimpse/registry"
@@ -72,8 +73,11 @@ func OpenHeldDB(ctx context.Context, c config.Config, log *slog.Logger, observe 
 }
 
 func databaseConfig(c config.Config, log *slog.Logger, observe func(string, time.Duration), targets []string) sqlstore.Config {
+	var host sqlstore.Host
+	host.ID, host.IsDeployment = datadir.HostID()
 	return sqlstore.Config{
-		URL: c.Registry.URL.Reveal(), MaxOpenConns: c.Registry.MaxOpenConns, AcceptSchema: c.Registry.AcceptSchema, Trial: c.Trial,
+		Host: host,
+		URL:  c.Registry.URL.Reveal(), MaxOpenConns: c.Registry.MaxOpenConns, AcceptSchema: c.Registry.AcceptSchema, Trial: c.Trial,
 		//mutate:replace cmd/glimpse/node.TestEncryptionKeyHidesLocationsInDatabase c.API.MetadataEncryptionKey.Reveal() => ""
 		EncryptionKey: c.API.MetadataEncryptionKey.Reveal(), Events: EventSource(c), EventTargets: targets, WarmCache: warmRules(c), Log: log, Observe: observe,
 	}

@@ -177,16 +177,6 @@ func (a *Admin) FinishMove(ctx context.Context, move Move) (waits bool, err erro
 		return false, errors.New("the image is copied, but deactivated: reactivate it while you repeat the command")
 	}
 	old := a.Stores().In(m, move.from)
-	for _, l := range old {
-		isOne, err := a.Twins().IsOneObject(ctx, m.ID, l, m.Locations[slices.IndexFunc(m.Locations, isVerified)])
-		if err != nil {
-			return false, fmt.Errorf("the stores can't prove that they are two places: %w", err)
-		}
-		//mutate:false TestMoveRefusesOneBucketWithTwoProtocols
-		if isOne {
-			return false, errNoOwnCopy
-		}
-	}
 	for range old {
 		err := a.withKept.DeleteFromStore(registry.WithBulkDeletion(ctx), m, move.from)
 		if image.KindOf(err) == image.Forbidden { // the text for users advises to delete the image

@@ -73,6 +73,9 @@ securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false,
 resources: {{ toJson .Values.resources }}
 env:
   - {name: GLIMPSE_CONFIG, value: /etc/glimpse/glimpse.yaml}
+  # The database knows the release as its owner, so a new pod needs no claim. The CA tells two Kubernetes clusters apart.
+  - {name: POD_CLUSTER, valueFrom: {configMapKeyRef: {name: kube-root-ca.crt, key: ca.crt}}}
+  - {name: POD_RELEASE, value: "{{ .Release.Name }}.{{ .Release.Namespace }} $(POD_CLUSTER)"}
   - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
   - {name: GLIMPSE_CLUSTER_ADVERTISE_GOSSIP, value: "[$(POD_IP)]:7946"} # IPv6 needs the brackets, and IPv4 permits them
   {{- if not (dig "node" "zone" "" .Values.config) }}
