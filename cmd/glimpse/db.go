@@ -26,7 +26,7 @@ type dbCmd struct {
 	Backup   dbBackup    `cmd:"" help:"Write all records to a file, while nodes run. The file contains credentials: the locations of images."`
 	Restore  dbRestore   `cmd:"" help:"Load the records of a backup into a database, also of another type. Stop all nodes first."`
 	Check    dbCheck     `cmd:"" help:"Compare the database with the image stores and the caches. Exit code 1 if something disagrees."`
-	Reattach dbReattach  `cmd:"" help:"Give images without data the unused objects that have their hashes, such as after the restore of an old backup."`
+	Reattach dbReattach  `cmd:"" help:"After a restore: give images without data the unused objects with their hashes."`
 	Purge    dbPurge     `cmd:"" help:"Remove the rows of deleted images and expired tasks. Glance's tables keep them until then."`
 	Claim    dbClaim     `cmd:"" help:"Let the nodes delete stored data: after they have taken over from a Glance, and after a move or a restore of the database. Never run it on a copy whose original is in use."`
 	Metadefs metadefsCmd `cmd:"" help:"Load, export and delete metadata definitions."`

@@ -23,7 +23,8 @@ func restoreAfterMove(t *testing.T) restoredCloud {
 	c := restoredCloud{a: filepath.Join(t.TempDir(), "a"), b: t.TempDir()}
 	backup := filepath.Join(t.TempDir(), "backup")
 	c.withoutA = []string{
-		"data_dir=" + t.TempDir(), "registry.max_staleness=0s", "default_store=b", "stores.b.type=file", "stores.b.path=" + c.b,
+		"data_dir=" + t.TempDir(), "registry.max_staleness=0s", "default_store=b",
+		"stores.b.type=file", "stores.b.path=" + c.b,
 	}
 	c.withA = append(slices.Clone(c.withoutA), "stores.a.type=file", "stores.a.path="+c.a)
 	t.Run("before the loss", func(t *testing.T) {

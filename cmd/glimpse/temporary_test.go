@@ -18,7 +18,8 @@ func TestTemporaryFolderTakesNoUploads(t *testing.T) {
 		s.operator("store copy --to lost one", 1)
 		expectFiles(t, volume+"/images", "[0-9a-f]", 0)
 		code, out, errs := runCommand(append([]string{"doctor"}, s.sets...)...)
-		if warns := strings.Contains(out, "lost at the next restart"); warns != (defaultStore == "lost") || !warns && code != 0 {
+		warns := strings.Contains(out, "lost at the next restart")
+		if warns != (defaultStore == "lost") || !warns && code != 0 {
 			t.Errorf("the default store is %s: exit code %d\n%s%s", defaultStore, code, out, errs)
 		}
 	}

@@ -35,7 +35,8 @@ type Config struct {
 	Registry Registry        `yaml:"registry"` // the database
 	// the store for uploads that name no store. "": this node accepts no uploads, because all its stores are read-only
 	DefaultStore string `yaml:"default_store" default:"main"`
-	// folders whose volumes are lost at a restart. A file store on such a volume takes no uploads. The Helm chart sets the key
+	// folders whose volumes are lost at a restart. A file store on such a volume takes no uploads. The Helm
+	// chart sets the key
 	TemporaryFolders []string `yaml:"temporary_folders" is:"data" rare:"true"`
 	// image stores by id, see docs/stores.md
 	Stores map[string]Store `yaml:"stores" default:"{main: {type: file, path: images}}"`

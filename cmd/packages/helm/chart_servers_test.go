@@ -287,7 +287,8 @@ func loadMainStore(t *testing.T, values string) (config.Config, open.Config) {
 func TestModesAndSwitchesSurviveHelm(t *testing.T) {
 	const values = "config: {stores: {main: {type: file, path: images, cache: off, file_perm: %s}}}"
 	for text, want := range map[string]file.Mode{"0640": 0o640, "0600": 0o600, "644": 0o644, `"440"`: 0o440} {
-		if _, store := loadMainStore(t, fmt.Sprintf(values, text)); store.Driver.(*open.File).FilePerm != want || store.Cache != "off" {
+		_, store := loadMainStore(t, fmt.Sprintf(values, text))
+		if store.Driver.(*open.File).FilePerm != want || store.Cache != "off" {
 			t.Errorf("%s: got %+v and %q", text, store.Driver, store.Cache)
 		}
 	}
@@ -302,8 +303,8 @@ func TestChartNamesFoldersThatEndWithThePod(t *testing.T) {
 	for values, want := range map[string]bool{
 		"":                              false,
 		"persistence: {enabled: false}": true,
-		"{persistence: {enabled: false}, config: {temporary_folders: []}}":            false,
-		store + "extraVolumes: [{name: images, emptyDir: {medium: Memory}}]":            true,
+		"{persistence: {enabled: false}, config: {temporary_folders: []}}":             false,
+		store + "extraVolumes: [{name: images, emptyDir: {medium: Memory}}]":           true,
 		store + "extraVolumes: [{name: images, ephemeral: {volumeClaimTemplate: {}}}]": true,
 		store + "persistence: {enabled: false}\nextraVolumes: [{name: other, emptyDir: {}}, " +
 			"{name: images, persistentVolumeClaim: {claimName: images}}]": false,

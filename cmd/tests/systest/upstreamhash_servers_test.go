@@ -23,10 +23,13 @@ func TestNodeInFrontChecksExpectedHash(t *testing.T) {
 	wrong := right[:len(right)-1] + "x"
 	hash := fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(right)))
 	property := `"glimpse_expected_hash": "` + hash + `"`
+	asJSON := []string{"Content-Type", "application/json"}
+	const patchType = "application/openstack-images-v2.1-json-patch"
 	create := func(a api, fields string) string {
 		var m struct{ ID string }
 		body := `{"disk_format": "raw", "container_format": "bare", ` + fields + `}`
-		testkit.Must(t, json.Unmarshal([]byte(a.expect(201, "POST", "/v2/images", body, "Content-Type", "application/json")), &m))
+		text := a.expect(201, "POST", "/v2/images", body, asJSON...)
+		testkit.Must(t, json.Unmarshal([]byte(text), &m))
 		return m.ID
 	}
 	put := func(want int, path string, body io.Reader) {
@@ -65,18 +68,20 @@ func TestNodeInFrontChecksExpectedHash(t *testing.T) {
 	for _, q := range [][4]string{
 		{"POST", "/import", `{"method": {"name": "web-download", "uri": "http://127.0.0.1:1/a"}}`, "application/json"},
 		{"POST", "/locations", `{"url": "http://127.0.0.1:1/a"}`, "application/json"},
-		{"PATCH", "", `[{"op": "add", "path": "/locations/-", "value": {"url": "http://127.0.0.1:1/a", "metadata": {}}}]`, hashPatchType},
+		{"PATCH", "", `[{"op": "add", "path": "/locations/-", "value": {"url": "http://127.0.0.1:1/a"}}]`, patchType},
 	} {
-		if text := a.expect(409, q[0], "/v2/images/"+id+q[1], q[2], "Content-Type", q[3]); !strings.Contains(text, "would not compare") {
+		text := a.expect(409, q[0], "/v2/images/"+id+q[1], q[2], "Content-Type", q[3])
+		if !strings.Contains(text, "would not compare") {
 			t.Errorf("%s: %s", q[1], text)
 		}
 	}
-	a.expect(200, "PATCH", "/v2/images/"+id, `[{"op": "add", "path": "/a", "value": "/locations"}]`, "Content-Type", hashPatchType)
+	a.expect(200, "PATCH", "/v2/images/"+id, `[{"op": "add", "path": "/a", "value": "/locations"}]`,
+		"Content-Type", patchType)
 	put(400, "/v2/images/"+id+"/stage", strings.NewReader(wrong))
 	expect(id, "queued", true)
 	put(204, "/v2/images/"+id+"/stage", strings.NewReader(right))
 	expect(id, "uploading", false)
-	a.expect(202, "POST", "/v2/images/"+id+"/import", `{"method": {"name": "glance-direct"}}`, "Content-Type", "application/json")
+	a.expect(202, "POST", "/v2/images/"+id+"/import", `{"method": {"name": "glance-direct"}}`, asJSON...)
 
 	snapshot := property + `, "instance_uuid": "server", "image_type": "snapshot"`
 	expect(create(a, snapshot), "queued", false)
@@ -89,7 +94,8 @@ func TestNodeInFrontChecksExpectedHash(t *testing.T) {
 	a, direct = on(t, testenv.Glimpse(t, "registry.url=http://"+behind.API).API), on(t, behind.API)
 	id = create(a, property)
 	put(400, "/v2/images/"+id+"/stage", strings.NewReader(wrong))
-	if _, text := a.text("POST", "/v2/images/"+id+"/locations", `{"url": "none:"}`, "Content-Type", "application/json"); !strings.Contains(text, "Invalid location") {
+	_, text := a.text("POST", "/v2/images/"+id+"/locations", `{"url": "none:"}`, asJSON...)
+	if !strings.Contains(text, "Invalid location") {
 		t.Errorf("the request has not reached the Glimpse: %s", text)
 	}
 	put(204, "/v2/images/"+id+"/file", strings.NewReader(right))
@@ -97,5 +103,3 @@ func TestNodeInFrontChecksExpectedHash(t *testing.T) {
 		t.Errorf("the Glimpse has not compared the file: %v", m)
 	}
 }
-
-const hashPatchType = "application/openstack-images-v2.1-json-patch"
