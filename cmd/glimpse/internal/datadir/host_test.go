@@ -16,8 +16,10 @@ func TestOnlyMachinesAndDeploymentsHaveAHostID(t *testing.T) {
 		inContainer bool
 		file, want  string
 	}{
-		{"", false, file, "machine"}, {"", false, file + ".missing", ""},
-		{"", true, file, ""}, {"release", true, file, "release"},
+		{"", false, file, "machine"},
+		{"", false, file + ".missing", ""},
+		{"", true, file, ""},
+		{"release", true, file, "release"},
 	} {
 		id, isDeployment := findHostID(c.deployment, c.inContainer, c.file)
 		if id != c.want || isDeployment != (id == "release") {
