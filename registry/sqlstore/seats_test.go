@@ -48,8 +48,13 @@ func claim(t *testing.T, db *DB) int {
 // keepList returns a function that undoes all later changes of the list of owners.
 func keepList(t *testing.T, db *DB) (undo func()) {
 	t.Helper()
-	dbtest.ExecAll(t, db.pool, "CREATE TABLE kept_list AS SELECT * FROM glimpse_members",
-		"CREATE TABLE kept_nodes AS SELECT * FROM glimpse_nodes")
+	for kept, table := range map[string]string{"kept_list": "glimpse_members", "kept_nodes": "glimpse_nodes"} {
+		create := "CREATE TABLE " + kept + " LIKE " + table // a server may demand a primary key
+		if _, isFile := SQLitePath(db.config.URL); isFile {
+			create = "CREATE TABLE " + kept + " AS SELECT * FROM " + table + " LIMIT 0"
+		}
+		dbtest.ExecAll(t, db.pool, create, "INSERT INTO "+kept+" SELECT * FROM "+table)
+	}
 	return func() {
 		dbtest.ExecAll(t, db.pool, "DELETE FROM glimpse_members", "INSERT INTO glimpse_members SELECT * FROM kept_list",
 			"DELETE FROM glimpse_nodes", "INSERT INTO glimpse_nodes SELECT * FROM kept_nodes")
