@@ -61,7 +61,25 @@ func (s *Source) newFailover(ctx context.Context, m image.Image, r Resolved, o c
 		f.addOthers(r.LocationID)
 	}
 	f.queue = append(f.queue, first)
+	// All locations can have just failed, each one with another chunk.
+	//mutate:delete TestSecondAttemptAvoidsLocationOfWrongChunk
+	slices.SortStableFunc(f.queue, func(a, b candidate) int { return f.wrongSince(a).Compare(f.wrongSince(b)) })
 	return f
+}
+
+// storedChunk is a chunk at one location.
+type storedChunk struct {
+	locationID int64
+	index      int
+}
+
+// wrongSince returns when a location has just sent a wrong first chunk of the stream, or the zero time.
+func (f *failover) wrongSince(c candidate) time.Time {
+	t, _ := f.s.wrongChunks.Peek(storedChunk{c.LocationID, f.s.cfg.Geometry.ChunkIndex(f.off)})
+	if time.Since(t) > failedFor {
+		return time.Time{}
+	}
+	return t
 }
 
 // addOthers adds the other locations with the same size if a manifest proves their data, except those with bad data.
@@ -254,6 +272,7 @@ func (s *Source) tryLater(m image.Image, c candidate, err error) {
 // verify checks the stream's data, as the cache does. A location with a wrong chunk is tried last from now on.
 func (f *failover) verify(off int64, b []byte) {
 	if f.hasManifest() && chunk.NeedsDigests(f.ctx) && f.verifier.endsWrongChunk(off, b) {
+		f.s.wrongChunks.Add(storedChunk{f.current.LocationID, f.s.cfg.Geometry.ChunkIndex(off)}, time.Now())
 		f.s.tryLater(f.m, f.current, chunk.ErrCorrupt)
 	}
 }

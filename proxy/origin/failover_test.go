@@ -191,6 +191,28 @@ func TestLocationWithWrongChunkIsReadLast(t *testing.T) {
 	}
 }
 
+// Both locations have just failed, so their order says nothing about a chunk.
+func TestSecondAttemptAvoidsLocationOfWrongChunk(t *testing.T) {
+	data := backendtest.MakeData(1000)
+	p := newPair(t, nil)
+	d, err := p.FindCopies(t.Context(), p.twice(data, true))
+	testkit.Must(t, err)
+	p.heavy.CorruptAt, p.light.CorruptAt = 100, 700
+	isRight := func(off int64) bool {
+		got, err := p.stream(d.Object, off, 64)
+		testkit.Must(t, err)
+		return bytes.Equal(got, data[off:][:64])
+	}
+	if isRight(64) || isRight(640) {
+		t.Fatal("no fault fired")
+	}
+	for _, off := range []int64{64, 640, 640, 64} {
+		if !isRight(off) {
+			t.Errorf("the chunk at %d was wrong again", off)
+		}
+	}
+}
+
 func TestFailedLocationIsReadAgainLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil)

@@ -61,6 +61,7 @@ type Source struct {
 	resolved         *lru.Cache[int64, resolvedEntry] // by the row ids of locations
 	failures         *lru.Cache[int64, time.Time]     // when locations that have failed are read first again
 	judged           *lru.Cache[int64, string]        // the MarkKey with which marked data was wrong again
+	wrongChunks      *lru.Cache[storedChunk, time.Time]
 	accesses         *lru.Cache[accessKey, *access]
 	tasks            tasks
 	damagedManifests sync.Map // keys of manifests
@@ -71,12 +72,16 @@ type Source struct {
 	checkChanged     CheckChanged // nil: see SetCheckChanged
 }
 
+// maxWrongChunks are remembered, each one only for its next attempts.
+const maxWrongChunks = 1000
+
 // New returns a Source.
 func New(c Config) *Source {
 	c.Geometry = cmp.Or(c.Geometry, chunk.DefaultGeometry)
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	s := &Source{cfg: c, stores: c.Stores, resolved: newLRU[resolvedEntry](), failures: newLRU[time.Time]()}
 	s.judged = newLRU[string]()
+	s.wrongChunks, _ = lru.New[storedChunk, time.Time](maxWrongChunks)
 	s.accesses, _ = lru.New[accessKey, *access](maxAccesses) // fails only for a size of 0
 	s.tasks.ctx, s.tasks.cancel = context.WithCancel(context.Background())
 	return s
