@@ -143,3 +143,22 @@ func TestRunningGuestDoesNotWaitForHash(t *testing.T) {
 	close(n.origin.blocked)
 	testkit.WaitUntil(t, "the image is hashed", func() bool { return n.hasher.Stats().Matched == 1 })
 }
+
+// The database takes no result for a deleted image, while its guests can read for months.
+func TestHeldImageIsHashedOnlyOnce(t *testing.T) {
+	n := newNode(t, nil)
+	m := n.addImageOfGlance(backendtest.MakeData(2<<20), "raw", true)
+	testkit.Must(t, n.registry.HoldImage(t.Context(), m.ID, "a", false))
+	if r := n.request(adminToken, "DELETE", "/v2/images/"+m.ID, ""); r.code != 204 {
+		t.Fatal(r.code)
+	}
+	for range 3 {
+		testkit.WaitUntil(t, "the hash ends", func() bool { return n.get(adminToken, diskPath(m.ID)).code == 415 })
+		if r := n.get(adminToken, "/glimpse/v1/images/"+m.ID+"/blocks?list=0"); r.code != 200 {
+			t.Errorf("the running guest: %d %s", r.code, r.body)
+		}
+	}
+	if got := n.hasher.Stats().Mismatched; got != 1 {
+		t.Errorf("the image was hashed %d times", got)
+	}
+}

@@ -1,6 +1,7 @@
 package hashing
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,6 +55,7 @@ type sharedJob struct {
 	isJudged bool   // all data is hashed
 	passed   bool   // the hash agrees
 	over     bool   // the result is saved too
+	isKept   bool   // only this job has the result: guests read a deleted image, which the registry does not change
 	refusal  error  // why the data must not be sent
 	stop     func() // ends the reads of the goroutine
 	changed  chan struct{}
@@ -94,7 +96,7 @@ func (s *Service) ChunkFetched(o chunk.Object, index int) {
 // findLocked returns the job of an object, which may be new.
 func (c *cachedImages) findLocked(o chunk.Object) *sharedJob {
 	j := c.mu.jobs[o.Key]
-	if j == nil || j.over && time.Since(j.touched) > abandonedAfter {
+	if j == nil || j.over && !j.isKept && time.Since(j.touched) > abandonedAfter {
 		if j == nil && len(c.mu.jobs) >= maxCachedImages {
 			c.dropOneLocked()
 		}
@@ -178,7 +180,8 @@ func (c *cachedImages) continueJob(ctx context.Context, j *sharedJob) (again boo
 		if err != nil {
 			j.failures, j.failure, j.needed, j.hurried = j.failures+1, err, 0, time.Time{}
 		}
-		if errors.Is(err, chunk.ErrCorrupt) {
+		if errors.Is(err, chunk.ErrCorrupt) { // also readers that don't wait now may have wrong bytes
+			j.refusal = cmp.Or(j.refusal, err)
 			c.removeLocked(j)
 		}
 		j.running = err == nil && j.woken && !j.passed && j.refusal == nil
@@ -272,7 +275,9 @@ func (c *cachedImages) judge(ctx context.Context, j *sharedJob, work *job) error
 		if j.over, j.touched = true, time.Now(); !matches {
 			j.refusal = origin.ErrWrongHash
 		}
-		if !matches || j.object.Key.IsContent() {
+		//mutate:replace TestResultForDeletedImageDoesNotExpire work.isGone => false
+		j.isKept = work.isGone
+		if !j.isKept && (!matches || j.object.Key.IsContent()) {
 			c.removeLocked(j)
 		}
 	})

@@ -41,9 +41,8 @@ func (s *Service) IsReading(imageID string) bool {
 
 // Check is the view of one reader on the job that compares a location with its record.
 type Check struct {
-	cached   *cachedImages
-	job      *sharedJob
-	failures int // of the job before this reader
+	cached *cachedImages
+	job    *sharedJob
 }
 
 // Follow joins the job for data that IsUnchecked. The job calls open for chunks that the cache lacks.
@@ -60,7 +59,7 @@ func (s *Service) Follow(data origin.Copies, open holdback.OpenFunc) Check {
 	}
 	c.setRecordLocked(j, m, l)
 	j.open = open
-	return Check{c, j, j.failures}
+	return Check{c, j}
 }
 
 // Allow implements holdback.Check.Allow. A reader may send the chunk that the job hashes next. The cache keeps the
@@ -116,9 +115,13 @@ func (c Check) hurry() (began time.Time, left int64, ok bool) {
 }
 
 // await makes the job hash the first needed bytes, and waits until isDone, which runs under the lock, returns true.
+// Only a failure during this wait ends it, because the store may be back since an earlier one.
 func (c Check) await(ctx context.Context, needed int64, isDone func() bool) error {
+	c.cached.mu.Lock()
+	failures := c.job.failures
+	c.cached.mu.Unlock()
 	for {
-		changed, err := c.look(needed, isDone)
+		changed, err := c.look(needed, failures, isDone)
 		if changed == nil {
 			return origin.UserError(err)
 		}
@@ -133,7 +136,7 @@ func (c Check) await(ctx context.Context, needed int64, isDone func() bool) erro
 }
 
 // look returns a channel if the reader must wait.
-func (c Check) look(needed int64, isDone func() bool) (changed <-chan struct{}, err error) {
+func (c Check) look(needed int64, failures int, isDone func() bool) (changed <-chan struct{}, err error) {
 	c.cached.mu.Lock()
 	defer c.cached.mu.Unlock()
 	j := c.job
@@ -143,7 +146,7 @@ func (c Check) look(needed int64, isDone func() bool) (changed <-chan struct{}, 
 		return nil, j.refusal
 	case isDone():
 		return nil, nil
-	case j.failures > c.failures:
+	case j.failures > failures:
 		return nil, j.failure
 	}
 	if needed > j.needed || !j.running {

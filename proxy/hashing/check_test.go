@@ -14,6 +14,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/origin/origintest"
+	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
 )
@@ -155,5 +156,44 @@ func TestChunkThatChangesDuringHashIsRejected(t *testing.T) {
 			t.Errorf("the download may end or continue: %v", err)
 		}
 		u.follow() // the location has no mark, because it has sent the correct data too
+	})
+}
+
+func TestSlowReaderOutlivesFailureOfAnotherOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		data := backendtest.MakeData(300)
+		u := newBench(t, nil).unchecked(data, data)
+		slow := u.follow()
+		u.cache.Source = sourceFunc(func(context.Context, chunk.Object, int64, int64) (chunk.Stream, error) {
+			return nil, chunk.ErrUnavailable
+		})
+		if err := u.follow().Wait(t.Context()); !errors.Is(err, chunk.ErrUnavailable) {
+			t.Errorf("without the store: %v", err)
+		}
+		u.cache.Source = u.source
+		testkit.Must(t, slow.Wait(t.Context()))
+	})
+}
+
+// refusingRegistry answers as for a deleted image, whose data a hold keeps.
+type refusingRegistry struct{ registry.Registry }
+
+func (refusingRegistry) SaveHashes(context.Context, []registry.HashedData) ([]error, error) {
+	return []error{image.Errorf(image.NotFound, "no such image")}, nil
+}
+
+func TestResultForDeletedImageDoesNotExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		data := backendtest.MakeData(300)
+		u := newBench(t, func(s *settings) { s.Registry = refusingRegistry{s.Registry} }).unchecked(data, data)
+		for range 3 {
+			c := u.follow()
+			testkit.Must(t, c.Finish(t.Context(), time.Minute))
+			u.cache.Drop(c.job.object.Key)
+			time.Sleep(time.Hour)
+		}
+		if got := u.read.Load(); got != 300 {
+			t.Errorf("%d bytes were read", got)
+		}
 	})
 }

@@ -21,6 +21,7 @@ type job struct {
 	image    image.Image
 	location image.Location
 	isAudit  bool
+	isGone   bool // the registry has refused the result, because the image is deleted
 }
 
 // NewDigestsFor returns Digests with the hashes that the record of an image has or will get.
@@ -62,6 +63,7 @@ func (j *job) finish(ctx context.Context, s *Service, complete bool) error {
 		}
 	}
 	if err := s.saveResult(ctx, r); err != nil {
+		j.isGone = image.KindOf(err) == image.NotFound
 		return ignoreNotFound(err)
 	}
 	if !r.Matches {
