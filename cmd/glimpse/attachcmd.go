@@ -102,7 +102,7 @@ func (c attachCmd) Run(ctx context.Context, out io.Writer) error {
 			return err
 		}
 		defer store.Close()
-		if err := store.RemoveDamaged(id); err != nil {
+		if err := store.RemoveDamaged(ctx, id); err != nil {
 			return err
 		}
 		disk, err := store.OpenImage(ctx, id)

@@ -3,6 +3,7 @@ package hostdisk
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"path/filepath"
 	"time"
 
@@ -47,8 +48,8 @@ func (d *Disk) awaitVerdict() {
 	}
 }
 
-// IsDamaged reports whether the disk in the folder comes from an image that has proved damaged. Only its running
-// guests may use such a disk.
+// IsDamaged reports whether the disk in the folder comes from an image that has proved damaged. No new guest may
+// use such a disk.
 func (s *Store) IsDamaged(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -59,12 +60,20 @@ func (s *Store) IsDamaged(name string) bool {
 // IsDamaged is Store.IsDamaged for this disk.
 func (d *Disk) IsDamaged() bool { return d.image.Damaged || d.damaged.Load() }
 
-// RemoveDamaged is Remove for the disk of an image, if IsDamaged.
-func (s *Store) RemoveDamaged(imageID string) error {
-	if name := nameOf(imageID); s.IsDamaged(name) {
-		return s.Remove(name)
+// RemoveDamaged is Remove for the disk of an image, if IsDamaged. The disk stays unless the nodes offer a sound one,
+// because the data of its guests depends on it.
+func (s *Store) RemoveDamaged(ctx context.Context, imageID string) error {
+	name := nameOf(imageID)
+	if !s.IsDamaged(name) {
+		return nil
 	}
-	return nil
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
+	defer cancel()
+	//mutate:false TestUncheckedDiskLearnsItsVerdict
+	if _, err := s.config.Source.FindDisk(ctx, name); err != nil {
+		return fmt.Errorf("the disk in the folder may have wrong data, and the nodes offer no other one now: %w", err)
+	}
+	return s.Remove(name)
 }
 
 func writeInfo(folder string, image Image) error {

@@ -55,7 +55,8 @@ func TestUncheckedDiskLearnsItsVerdict(t *testing.T) {
 				testkit.Must(t, s.Close())
 			}
 			s := openStore(t, folder, source)
-			if err := s.RemoveDamaged(imageID); err != nil || (len(s.Names()) == 1) != (name == "sound") {
+			err := s.RemoveDamaged(t.Context(), imageID) // without a sound copy, the guests have only this one
+			if (err != nil) != (name == "damaged") || (len(s.Names()) == 0) != (name == "another copy sound") {
 				t.Errorf("%s: the host has %v: %v", name, s.Names(), err)
 			}
 		})
