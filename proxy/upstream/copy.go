@@ -342,7 +342,9 @@ func (s *Service) readFile(ctx context.Context, c *fileCopy) error {
 		if tries++; c.written > before {
 			tries = 0
 		}
-		if ctx.Err() != nil || tries == maxReadTries || errors.Is(err, chunk.ErrUnresolved) || errors.Is(err, chunk.ErrChanged) || errors.Is(err, errNoCopy) {
+		isFinal := errors.Is(err, chunk.ErrUnresolved) || errors.Is(err, chunk.ErrChanged) ||
+			errors.Is(err, chunk.ErrCorrupt) || errors.Is(err, errNoCopy)
+		if ctx.Err() != nil || tries == maxReadTries || isFinal {
 			return err
 		}
 		if err := pause.For(ctx, 250*time.Millisecond<<tries); err != nil {

@@ -46,6 +46,7 @@ type glance struct {
 	ranges     atomic.Bool  // the store supports ranges
 	damage     atomic.Bool  // one byte in the middle is wrong
 	badRanges  atomic.Bool  // the same, only in responses to ranges
+	noRest     atomic.Bool  // ranges get 409, as from a Glimpse that has found a wrong hash
 	cutAt      atomic.Int64 // the connection breaks once after this number of bytes
 	sent       atomic.Int64
 	small      atomic.Int64 // requests that return no image data
@@ -112,6 +113,10 @@ func (g *glance) serveFile(w http.ResponseWriter, r *http.Request) {
 			end, _ = strconv.Atoi(last)
 			end++
 		}
+	}
+	if byRange && off < len(g.data) && g.noRest.Load() {
+		w.WriteHeader(http.StatusConflict)
+		return
 	}
 	if off >= len(g.data) || byRange && !g.ranges.Load() {
 		g.small.Add(1)

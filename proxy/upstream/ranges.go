@@ -220,6 +220,11 @@ func (s *Service) openFile(ctx context.Context, c *fileCopy) (io.ReadCloser, err
 	if err != nil {
 		return nil, err
 	}
+	//mutate:false TestRefusedRestDropsStartOfFile
+	if byteRange != "" && resp.StatusCode == http.StatusConflict { // see holdback.ErrRestart
+		resp.Body.Close()
+		return nil, fmt.Errorf("the upstream service has sent wrong data: %w", chunk.ErrCorrupt)
+	}
 	skip, length := c.written, c.record.Size
 	switch resp.StatusCode {
 	case http.StatusOK:

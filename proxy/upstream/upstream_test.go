@@ -146,6 +146,26 @@ func TestWrongContentIsNeverServedToTheEnd(t *testing.T) {
 	}
 }
 
+// A Glimpse holds back the end of a wrong file, so the node can't find the wrong hash itself.
+func TestRefusedRestDropsStartOfFile(t *testing.T) {
+	g := newGlance(t, 2<<20)
+	n := newTestNode(t, g, "n1", nil)
+	g.damage.Store(true)
+	g.noRest.Store(true)
+	g.cutAt.Store(3 << 19)
+	if _, err := n.read("good", 0, -1); err == nil {
+		t.Fatal("a damaged file was served")
+	}
+	n.forgetFailure()
+	g.damage.Store(false) // another copy
+	if n.newFile(record{ID: imageID}).Rejected().IsZero() {
+		t.Error("clients with wrong bytes may continue")
+	}
+	if got, err := n.read("good", 0, -1); err != nil || got != g.data {
+		t.Errorf("from the start: %d bytes, %v", len(got), err)
+	}
+}
+
 // forgetFailure lets the node read a wrong file again at once. A client can get its error before all nodes have dropped
 // the data, and the copy fails only after that.
 func (n *node) forgetFailure() {
