@@ -194,3 +194,15 @@ func TestCopiesKeepHoles(t *testing.T) {
 		t.Errorf("the copy takes %d bytes", file.Blocks*512)
 	}
 }
+
+// The first command ran in a container without the volume of the new store.
+func TestRepeatedMoveReplacesLostCopy(t *testing.T) {
+	a, b := t.TempDir(), t.TempDir()
+	s := startWithTwoFolders(t, a, b)
+	id := s.push("--name one", 3000)
+	s.operator("store copy --to b one", 0)
+	testkit.Must(t, os.Remove(filepath.Join(b, id)))
+	s.operator("store copy --all --from a --to b --move", 0, "1 moved")
+	expectFiles(t, a, id, 0)
+	s.operator("store verify b one", 0, "1 images read, 0 damaged")
+}

@@ -38,12 +38,13 @@ const MoveBatch = 100
 
 var (
 	errUnread    = errors.New("no running node has read the new copy")
+	errLostCopy  = errors.New("the new copy is missing")
 	errHasClones = errors.New("the old copy is in use, usually by clones of format 1, so its pool must stay: flatten " +
 		"or remove the clones that rbd children POOL/ID@snap lists, and repeat the command")
 )
 
-// BeginMove copies an image unless the new store has it, and reads the new copy back. It deletes nothing. progress gets
-// the bytes of both steps.
+// BeginMove copies an image unless the new store has it, and reads the new copy back. It deletes no existing data.
+// progress gets the bytes of both steps.
 func (a *Admin) BeginMove(ctx context.Context, imageID, from, to string, progress func(bytes int)) (Move, error) {
 	m, err := a.loadToMove(ctx, imageID)
 	if err != nil {
@@ -55,7 +56,8 @@ func (a *Admin) BeginMove(ctx context.Context, imageID, from, to string, progres
 		}
 		return Move{}, fmt.Errorf("the store %s has no copy of the image", from)
 	}
-	if len(a.Stores().In(m, to)) == 0 {
+	earlierCopies := len(a.Stores().In(m, to))
+	if earlierCopies == 0 {
 		err = a.CopyAny(ctx, m, to, progress)
 	}
 	if err != nil && !errors.Is(err, operations.ErrHasIt) {
@@ -74,6 +76,11 @@ func (a *Admin) BeginMove(ctx context.Context, imageID, from, to string, progres
 			}
 			break
 		}
+	}
+	// An earlier command may have written its copy into a container. The removal needs the proof of another copy.
+	//mutate:false cmd/glimpse.TestRepeatedMoveReplacesLostCopy
+	if earlierCopies == 1 && errors.Is(err, errLostCopy) && a.withKept.DeleteFromStore(ctx, m, to) == nil {
+		return a.BeginMove(ctx, imageID, from, to, progress)
 	}
 	return move, err
 }
@@ -134,6 +141,8 @@ func (a *Admin) verifyNewCopy(
 	switch {
 	case err != nil:
 		return fmt.Errorf("the copy in the store %s could not be verified: %w", to, err)
+	case v.Missing:
+		return fmt.Errorf("%w: run glimpse store verify %s %s", errLostCopy, to, m.ID)
 	//mutate:false cmd/glimpse.TestMoveKeepsOldCopyUnlessNewOneIsCorrect
 	case !isCorrect:
 		return fmt.Errorf("the new copy is missing or has wrong data: run glimpse store verify %s %s", to, m.ID)
