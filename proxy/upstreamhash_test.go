@@ -49,3 +49,21 @@ func TestOtherRecordsAndPatchesAreForwardedUnchanged(t *testing.T) {
 		}
 	}
 }
+
+// Cinder copies the properties of an image to a volume, and from there to the image of this volume.
+func TestImageOfVolumeLosesInheritedHash(t *testing.T) {
+	n := newForwardingNode(t, t.TempDir(), func(w http.ResponseWriter, r *http.Request) {
+		b, _ := io.ReadAll(r.Body)
+		_, _ = w.Write(b)
+	})
+	for _, c := range []struct {
+		field, serviceToken string
+		keepsHash           bool
+	}{{"signature_verified", "", false}, {"name", "cinder", false}, {"name", "", true}} {
+		body := strings.NewReader(`{"glimpse_expected_hash": "a", "` + c.field + `": "False"}`)
+		_, got := send(t, n, "POST", "/v2/images", body, "X-Service-Token", c.serviceToken)
+		if strings.Contains(got, "glimpse_expected_hash") != c.keepsHash || !strings.Contains(got, c.field) {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}

@@ -95,10 +95,16 @@ type failedReader struct{ err error }
 
 func (r failedReader) Read([]byte) (int, error) { return 0, r.err }
 
-// dropInheritedHash removes the expected hash from the request that creates a snapshot.
+// dropInheritedHash removes the expected hash from the request that creates a snapshot, or the image of a volume.
 func dropInheritedHash(q *Request) {
 	var fields map[string]jsontext.Value
-	if !q.peekJSON(&fields) || !parseImage(fields).InheritsExpectedHash() {
+	if !q.peekJSON(&fields) || fields[image.ExpectedHashProperty] == nil {
+		return
+	}
+	// Cinder names no volume. It adds this property to a volume whose image it has downloaded, and not to a clone.
+	isOfVolume := fields["signature_verified"] != nil || q.Header.Get("X-Service-Token") != ""
+	//mutate:true proxy.TestImageOfVolumeLosesInheritedHash
+	if !isOfVolume && !parseImage(fields).InheritsExpectedHash() {
 		return
 	}
 	delete(fields, image.ExpectedHashProperty)
