@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"uuid"
@@ -57,10 +58,17 @@ func TestCheckNamesMissingStores(t *testing.T) {
 	}
 }
 
+// withoutUpstream hides the node's registry.url from the commands, like the flag --upstream of serve.
+func (s testService) withoutUpstream() testService {
+	i := slices.IndexFunc(s.sets, func(set string) bool { return strings.HasPrefix(set, "registry.url=") })
+	s.sets = slices.Concat(s.sets[:i-1], s.sets[i+1:]) // with its --set
+	return s
+}
+
 func TestCommandsNoticeFlagUpstreamOfRunningNode(t *testing.T) {
 	back := startTestNode(t, "cache.disk.size=0")
 	s := startTestNode(t, "registry.url="+back.url, "cache.disk.size=0")
-	s.sets = s.sets[2:] // the commands don't see the flag
+	s = s.withoutUpstream()
 	for _, line := range []string{"cache pin a", "cache unpin a", "cache queue a", "cache prune"} {
 		s.operator(line, 1, "in front of another Image service", "registry.db does not exist")
 	}
@@ -78,7 +86,7 @@ func TestCommandsNoticeFlagUpstreamOfRunningNode(t *testing.T) {
 // A frozen node must not delay a pin. The configuration may be a pipe, which only one read can use.
 func TestPinAsksNodeLastAndReadsConfigurationOnce(t *testing.T) {
 	s := startTestNode(t, "registry.url="+startTestNode(t, "cache.disk.size=0").url, "cache.disk.size=0")
-	s.sets = s.sets[2:]
+	s = s.withoutUpstream()
 	s.operator("db sync", 0)
 	f := configFlags{Config: filepath.Join(t.TempDir(), "glimpse.yaml")}
 	for i := 1; i < len(s.sets); i += 2 {
