@@ -47,6 +47,7 @@ var keepRecords = strings.Fields(`
 	ClaimService RenewService FinishService PauseService ServiceState
 
 	ScheduleAudits RequestAudits DueAudits DamagedLocations ClaimAudit FinishAudit
+	UncheckedLocations CountUnchecked HoldingHosts
 
 	ImageBySHA1 HoldImage EndHold HeldImage IsHolder UnheldImages RemoveHolds ReadOrder SaveReadOrder
 `)
