@@ -165,7 +165,7 @@ func (c imageCall) send(ctx context.Context, method, target, patch string, answe
 	}
 	defer resp.Body.Close()
 	switch code := resp.StatusCode; {
-	//mutate:false proxy.TestUploadNeedsRecordFromUpstream
+	//mutate:replace proxy.TestUploadNeedsRecordFromUpstream http.StatusInternalServerError => 1000
 	case code >= http.StatusInternalServerError, code == http.StatusTooManyRequests:
 		return code, errNoRecord
 	case code == http.StatusOK && answer != nil:

@@ -85,8 +85,8 @@ func (w *writer) isKnown(u *user) bool {
 		return false
 	}
 	// An owner of an earlier version has no seat. A copy is born after the last sign of life of that node.
+	//mutate:replace TestUpgradeNeedsNoClaimUnlessOnACopy w.birth() => int64(0)
 	born := w.birth()
-	//mutate:replace TestUpgradeNeedsNoClaimUnlessOnACopy born, born) => 0, born)
 	return w.hasOwnerRow("node = ? AND (since = 0 OR ABS(since) >= ?"+
 		" OR node IN (SELECT id FROM glimpse_nodes WHERE beat >= ?))", u.node, born, born)
 }
