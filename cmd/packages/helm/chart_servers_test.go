@@ -304,6 +304,7 @@ func TestChartNamesFoldersThatEndWithThePod(t *testing.T) {
 		"":                              false,
 		"persistence: {enabled: false}": true,
 		"{persistence: {enabled: false}, config: {temporary_folders: []}}":             false,
+		"config: {stores: {main: {type: file, path: /tmp/images}}}":                    true,
 		store + "extraVolumes: [{name: images, emptyDir: {medium: Memory}}]":           true,
 		store + "extraVolumes: [{name: images, ephemeral: {volumeClaimTemplate: {}}}]": true,
 		store + "persistence: {enabled: false}\nextraVolumes: [{name: other, emptyDir: {}}, " +

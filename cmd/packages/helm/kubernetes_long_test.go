@@ -25,6 +25,7 @@ func TestChartOnKubernetes(t *testing.T) {
 		r.addQuota()
 		r.helm("install glimpse glimpse --set image.tag=new")
 		r.awaitNodes(1)
+		checkPortForward(r)
 		image := r.upload()
 		enlargeVolumes(r)
 		r.checkDownload(image)
@@ -68,6 +69,15 @@ func TestChartOnKubernetes(t *testing.T) {
 		r.checkDownload(image)
 		r.awaitCommand("top --check")
 	})
+}
+
+// checkPortForward opens the status, which serves only certain accounts, through a connection of the container runtime.
+func checkPortForward(r release) {
+	r.t.Helper()
+	r.Shell(r.t, "kubectl --namespace "+r.namespace+` port-forward glimpse-0 9294 >/dev/null &
+		trap "kill $!" EXIT
+		curl --fail --silent --show-error --noproxy '*' --retry 30 --retry-delay 1 --retry-connrefused \
+			http://127.0.0.1:9294/status.json`)
 }
 
 // claimOnlyOnce installs a release on the database of a former one, and later kills its only pod.

@@ -45,5 +45,6 @@ objects, such as the Secret with the size of the disk cache.
 {{- range .Values.extraVolumeMounts -}}
 {{- if has .name $volumes }}{{ $folders = append $folders .mountPath }}{{ end -}}
 {{- end -}}
+{{- if contains "\"/tmp" (toJson .Values.config.stores) }}{{ $folders = append $folders "/tmp" }}{{ end -}}
 {{- toJson $folders -}}
 {{- end -}}
