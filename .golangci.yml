@@ -69,3 +69,8 @@ linters:
         linters: [errcheck, bodyclose, revive, forbidigo, noctx]
       - path: ^bench/
         linters: [errcheck, revive, noctx, forbidigo]
+      # S2 is a format between nodes and towards hypervisors. Their running versions can't decode its successor MinLZ.
+      - text: 'SA1019: .*/s2\.Encode is deprecated'
+        linters: [staticcheck]
+issues:
+  max-same-issues: 0 # one run names all places

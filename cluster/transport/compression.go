@@ -47,7 +47,6 @@ func (k *PieceEncoder) Append(b []byte, p chunk.Piece) ([]byte, chunk.Piece) {
 	if k.buffer == nil {
 		k.buffer = make([]byte, s2.MaxEncodedLen(MaxFrameData))
 	}
-	//nolint:staticcheck // S2 is the format between nodes. A running peer can't decode its successor MinLZ
 	small := s2.Encode(k.buffer, now)
 	if k.worthIt = isWorthCompressing(len(small), len(now)); !k.worthIt {
 		return AppendPiece(b, p)
