@@ -37,6 +37,7 @@ import (
 // the listener is on loopback or a Unix socket, for few accounts, or clients need a certificate.
 type opsServer struct {
 	http *http.Server
+	mux  *http.ServeMux // checks no caller, so only this process may use it
 	ln   net.Listener
 	cert *listen.Certificate // nil: no TLS
 }
@@ -62,7 +63,7 @@ func newOpsServer(ctx context.Context, c config.Config, reg *prometheus.Registry
 		return nil, fmt.Errorf("listen.ops: %w", err)
 	}
 	guarded := onlyOperators(newHostGuard(c), loopback.NewGuard(), mux)
-	return &opsServer{ln: listen.Retrying(ln, log), cert: cert, http: newOpsHTTPServer(guarded, log)}, nil
+	return &opsServer{ln: listen.Retrying(ln, log), cert: cert, mux: mux, http: newOpsHTTPServer(guarded, log)}, nil
 }
 
 // onlyOperators refuses other accounts and web pages, because the operator API has secrets and accepts commands.

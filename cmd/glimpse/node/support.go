@@ -50,7 +50,7 @@ func (n *Node) supportReport(ctx context.Context, _ []byte) ([]byte, error) {
 			return nil, err
 		}
 		w := textResponse{header: http.Header{}}
-		n.ops.http.Handler.ServeHTTP(&w, r)
+		n.ops.mux.ServeHTTP(&w, r)
 		files[name] = w.String()
 	}
 	for name, text := range files {
