@@ -96,6 +96,7 @@ const setupCommands = `
 	0 serve --check --upstream SOLO_URL OTHER
 	78 serve --check --set unknown=1 SOLO
 	0 serve --check --connect OTHER
+	1 serve --reload 1 SOLO
 	! list OTHER_DATA/*
 
 	7 adopt --no-connect --output adopted.yaml glance-api.conf
@@ -128,6 +129,9 @@ const setupCommands = `
 	0 cluster join elsewhere/n3.invitation --config n3/glimpse.yaml --set data_dir=SITE/n3/data --user none --address 127.0.0.1 --no-connect
 	! read n3/glimpse.yaml
 	! list n3/data/*
+	~ 0 cluster invite n3 --config inviter.yaml --dir keys --folder elsewhere --id ID3
+	0 cluster join elsewhere/n3.invitation --update --config n3/glimpse.yaml --set data_dir=SITE/n3/data --user none --address 127.0.0.1 --no-connect
+	1 cluster invite n4 --config inviter.yaml --dir keys --folder elsewhere --tls gossip.keys
 	0 cluster cert --ca keys/ca.pem --ca-key keys/ca-key.pem SECURE
 	! start SECURE
 	2 cluster renew --dir keys SECURE
@@ -138,6 +142,7 @@ const setupCommands = `
 
 const databaseCommands = `
 	~ 0 db sync NODE
+	~ 0 db sync --accept-empty NODE
 	~ 0 db version NODE
 	~ 0 db version NODE --set registry.url=DB_URL?ssl_ca=DB_CERT
 	1 db version NODE --set registry.url=DB_URL?ssl_ca=CA_FILE

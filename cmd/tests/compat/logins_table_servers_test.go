@@ -123,6 +123,7 @@ const logins = `
 	0 OPENRC OS_REGION_NAME=two OS_TOKEN=given OS_IMAGE_ENDPOINT=PRODUCTION/own/endpoint pull -q ID1 - --os-cloud staging
 	2 OPENRC pull -q ID1 - --os-cloud horizon
 	0 OPENRC replicate compare --from staging --to regions
+	0 replicate compare --from regions --from-region one --to regions --to-region two
 
 	# A variable names the cloud, and an openrc file was sourced.
 	0 OPENRC OS_CLOUD=staging pull -q ID1 -
@@ -157,8 +158,11 @@ const hypervisor = `
 	0 mount base --data b --nova-config nova-region.conf &base/BASE1
 	0 mount base --data c --nova-config nova-servers.conf &base/BASE1
 	0 OPENRC mount base --data d --nova-config nova.conf &base/BASE1
+	~ 0 disks base --data a
+	~ 0 disks base --data a --json
 	2 mount base --data base/data --endpoint SOLO_URL
 	0 attach one --folder e --os-cloud staging &e/nbd.sock
 	0 attach ID1 --folder e --socket s --group root --zone east --endpoint SOLO_URL &s
+	0 attach one --folder g --complete --endpoint SOLO_URL &g/nbd.sock
 	3 attach unknown --folder f --endpoint SOLO_URL
 	2 attach one --group root --endpoint SOLO_URL`
