@@ -191,7 +191,7 @@ func (k *Kubernetes) AddVolumes(t testing.TB, n int, mode string) {
 func (k *Kubernetes) MariaDB(t testing.TB) (dsn string) {
 	t.Helper()
 	s := newMariaDBServer(t)
-	s.dir = filepath.Join(k.dir, "mariadb") // the server's account can't enter the folder of a test
+	s.dir = filepath.Join(k.dir, fmt.Sprint("mariadb-", s.port)) // the server's account can't enter the folder of a test
 	check(t, os.Chmod(k.dir, 0o711))
 	s.install(t)
 	check(t, k.Do(func() error { s.start(t, "--bind-address="+kubernetesAddress); return nil }))
