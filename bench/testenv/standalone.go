@@ -97,6 +97,9 @@ func check(t testing.TB, err error) {
 // Helper does nothing.
 func (s *Standalone) Helper() {}
 
+// Name differs for each call of RunStandalone, as it does for each test.
+func (s *Standalone) Name() string { return fmt.Sprintf("%p", s) }
+
 // Context returns the context of RunStandalone.
 func (s *Standalone) Context() context.Context { return s.ctx }
 
