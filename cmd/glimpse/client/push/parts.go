@@ -45,7 +45,7 @@ type partsUpload struct {
 
 // sendsParts reports whether the file is sent in parts.
 func (c Config) sendsParts() bool {
-	return c.Streams > 1 && c.File != nil && c.Size > imageapi.UploadPartSize && len(c.Stores) == 0
+	return c.Streams > 1 && c.File != nil && c.Size > imageapi.UploadPartSize && !c.stages()
 }
 
 // findNodeForParts returns the nearest address at which all parts reach the same node. Only the endpoint can be a load

@@ -21,6 +21,7 @@ type Config struct {
 	Attributes   map[string]any  // of the image, optionally with "id"
 	Store        string          // "" for the default store
 	Stores       []string        // import the data into these stores; Store must be ""
+	Imports      bool            // import the data also without Stores, into the default store
 	Streams      int             // parallel connections for a File, if the node supports them
 	StallTimeout time.Duration   // maximum time without any data sent
 	Progress     func(bytes int64)
@@ -163,6 +164,9 @@ func (c Config) storeData(ctx context.Context, id string, n imageapi.Node) (m im
 	return m, "", err
 }
 
+// stages reports whether an import follows the upload.
+func (c Config) stages() bool { return c.Imports || len(c.Stores) > 0 }
+
 // UploadTo is Run for an image that exists and has no data. If the upload fails, the image stays.
 func (c Config) UploadTo(ctx context.Context, id string) (imageapi.Image, string, error) {
 	return c.uploadOnce(ctx, id, c.Nodes[0])
@@ -212,7 +216,7 @@ func (c Config) uploadOnce(ctx context.Context, id string, n imageapi.Node) (m i
 	}()
 	expected := "active"
 	upload := func() error { return c.Session.UploadData(sending, n.URL, id, c.Store, begin, size) }
-	if len(c.Stores) > 0 {
+	if c.stages() {
 		expected = "uploading"
 		upload = func() error { return c.Session.StageData(sending, n.URL, id, begin, size) }
 	}
@@ -245,7 +249,7 @@ func (c Config) finishUpload(ctx context.Context, id, expected string, uploadErr
 	if uploadErr != nil && m.Status != expected && m.Status != "deactivated" {
 		return m, "", uploadErr
 	}
-	if len(c.Stores) > 0 {
+	if c.stages() {
 		if m, err = c.importData(ctx, id, imageapi.Import{Method: "glance-direct", Stores: c.Stores}); err != nil {
 			return m, "", adviseOnUpload(err, "active", digest)
 		}
