@@ -11,6 +11,7 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 	"unicode/utf8"
@@ -32,13 +33,16 @@ type pushCmd struct {
 	Checksum        string            `placeholder:"HASH" xor:"checksum" help:"SHA-256 or SHA-512 that the file must have, before it is unpacked."`
 	Checksums       string            `placeholder:"URL-OR-FILE" xor:"checksum" help:"The vendor's list with this hash, such as SHA256SUMS."`
 	Keyring         []string          `sep:"none" placeholder:"FILE" help:"File or https URL with OpenPGP keys, one of which must have signed the list. Repeat the flag for several files."`
-	IfChanged       bool              `help:"If an image of your project has the same name and was made from the same file, print its id and create none."`
-	HideOthers      bool              `help:"Afterwards, hide the other images of your project with this name, so that the name selects this image."`
+	IfChanged       bool              `help:"If an image of your project has the same name and was made from the same file, update its attributes and create none."`
+	HideOthers      bool              `help:"Replace the other images of your project with this name: take their access, and hide them when this image is complete."`
+	DryRun          bool              `help:"Check the file and print what would happen, but change nothing."`
+	JSON            bool              `name:"json" help:"Print JSON instead of the id: the id, and whether the image is new, changed, unchanged or withdrawn."`
 	Name            string            `placeholder:"NAME" help:"Name of the image (default: the name of the file)."`
 	ID              string            `name:"id" placeholder:"ID" help:"Id of the image (default: a new one)."`
 	DiskFormat      string            `placeholder:"FORMAT" help:"Disk format (default: detected from the file, after an archive with one disk was unpacked)."`
 	ContainerFormat string            `default:"bare" help:"Container format. With this flag or --disk-format, the file is sent as it is."`
-	Visibility      string            `placeholder:"VISIBILITY" help:"Visibility: private, shared, community or public (default: that of the service, usually shared)."`
+	Visibility      string            `placeholder:"VISIBILITY" help:"Visibility: private, shared, community or public (default: shared; with --hide-others, that of the replaced image)."`
+	Member          []string          `sep:"none" placeholder:"PROJECT-ID" help:"Share a new image with this project. Repeat the flag for several projects."`
 	Property        map[string]string `short:"p" mapsep:"none" help:"Image property. Repeat the flag for several properties." placeholder:"NAME=VALUE"`
 	Tag             []string          `sep:"none" help:"Image tag. Repeat the flag for several tags."`
 	MinDisk         int               `help:"Minimum disk size of a server, in GB."`
@@ -75,6 +79,10 @@ func (c *pushCmd) readGivenFlags(k *kong.Context) error {
 		switch p.Flag.Name {
 		case "container-format":
 			c.namesContainer = !isEmpty
+		case "member":
+			if slices.Contains(c.Member, "") {
+				return errors.New("--member is empty")
+			}
 		case "checksum", "checksums", "keyring":
 			//mutate:false TestPushAcceptsOnlyFilesThatKeyringAndChecksumsProve
 			if isEmpty { // an unset variable in a script must not end the verification
@@ -129,25 +137,15 @@ func (c pushCmd) Run(ctx context.Context, in *os.File, out io.Writer) error {
 		start := time.Now()
 		result, err := p.Do(ctx)
 		endStep()
-		if err != nil {
-			return err
-		}
-		c.printResult(p, result, time.Since(start))
-		//mutate:replace TestNameMeansCurrentFileAfterHideOthers || !c.HideOthers =>
-		if _, err := fmt.Fprintln(out, result.Image.ID); err != nil || !c.HideOthers {
-			return err
-		}
-		hidden, err := p.HideOthers(ctx, result.Image.ID)
-		for _, id := range hidden {
-			c.printStatus("the image %s is now hidden", id)
-		}
-		return err
+		c.printSteps(p, result, time.Since(start))
+		return cmp.Or(err, c.printReport(out, result.Report))
 	})
 }
 
 func (c pushCmd) newRequest(s *imageapi.Session) (push.Request, error) {
 	p := push.Request{
-		IfChanged: c.IfChanged, Replaces: c.HideOthers,
+		//mutate:replace TestNameMeansCurrentFileAfterHideOthers c.HideOthers => true
+		IfChanged: c.IfChanged, Replaces: c.HideOthers, Members: c.Member, DryRun: c.DryRun,
 		Session: s, Attributes: c.attributes(), Store: c.Store, Stores: c.To, Streams: c.Streams, StallTimeout: c.Stall, URL: c.From,
 	}
 	format := p.Attributes["disk_format"]
@@ -204,14 +202,51 @@ func (c pushCmd) findExpectedHash(ctx context.Context) (image.FileHash, error) {
 	return hash, nil
 }
 
-func (c pushCmd) printResult(p push.Request, r push.Result, took time.Duration) {
-	if r.Warning != "" {
-		printWarning(r.Warning)
+// printReport writes the standard output. Scripts boot the image whose id they get, so that is never a withdrawn build.
+func (c pushCmd) printReport(out io.Writer, r push.Report) (err error) {
+	if r.Outcome == push.Withdrawn && c.HideOthers && !c.JSON {
+		r.ID = r.Current
 	}
-	if r.Existed {
+	if c.JSON && r.Outcome != "" {
+		return printJSON(out, r)
+	}
+	if r.ID != "" {
+		_, err = fmt.Fprintln(out, r.ID)
+	}
+	return err
+}
+
+// printSteps tells a person what the push has done.
+func (c pushCmd) printSteps(p push.Request, r push.Result, took time.Duration) {
+	changed, hidden := "changed", "is now"
+	if c.DryRun {
+		changed, hidden = "would change", "would be"
+	}
+	switch {
+	case r.Outcome == push.Changed:
+		c.printStatus("an image with this name has this file already; %s %s", changed, strings.Join(r.Changed, ", "))
+	case r.Outcome == push.Unchanged:
 		c.printStatus("an image with this name has this file already; nothing was sent")
-		return
+	case r.Outcome != push.New:
+	case c.DryRun:
+		c.printStatus("would create an image")
+	case r.Resumed:
+		c.printStatus("an earlier job has left an image with this file, which has now passed the checks; nothing was sent")
+	default:
+		c.printTransfer(p, r, took)
 	}
+	for _, text := range r.Notes {
+		c.printStatus("%s", text)
+	}
+	for _, id := range r.Hidden {
+		c.printStatus("the image %s %s hidden", id, hidden)
+	}
+	for _, text := range r.Warnings {
+		printWarning(text)
+	}
+}
+
+func (c pushCmd) printTransfer(p push.Request, r push.Result, took time.Duration) {
 	if algorithm, _ := p.Expected.Split(); algorithm != "" {
 		c.printStatus("the file has the expected %s", algorithm)
 	}

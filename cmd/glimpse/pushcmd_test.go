@@ -48,9 +48,8 @@ func TestArchiveIsRecognizedWithAnotherAlgorithm(t *testing.T) {
 func TestNameMeansCurrentFileAfterHideOthers(t *testing.T) {
 	s := startTestNode(t)
 	const daily = "--name debian --if-changed --hide-others"
-	untouched := []string{
-		s.push("--name debian -p owner=other", 5), s.push("--name debian-2", 5), s.create(imageapi.Record{"name": "debian"}),
-	}
+	untouched := []string{s.push("--name debian -p owner=other", 5), s.push("--name debian-2", 5)}
+	s.create(imageapi.Record{"name": "debian"}) // as a killed upload leaves it
 	expectVisible := func(id string) {
 		t.Helper()
 		s.user("image list --ids", 0, append(untouched, id)...)
@@ -72,7 +71,9 @@ func TestNameMeansCurrentFileAfterHideOthers(t *testing.T) {
 	third := s.push(daily, 10) // the vendor has withdrawn the second file
 	expectVisible(third)
 	s.push("--name debian", 40)
-	s.push(daily, 10)
-	expectVisible(third)
+	expectVisible(s.push(daily, 10))
 	s.user("push - --disk-format raw --hide-others", 2, "--name")
+	if s.push("--name debian", 40); len(strings.Fields(s.user("image list debian --ids", 0))) != 3 {
+		t.Error("a plain push has hidden an image")
+	}
 }

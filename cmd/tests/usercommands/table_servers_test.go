@@ -111,6 +111,8 @@ var table = []group{
 		{line: `old=$(glimpse push small.raw --name daily); glimpse push small.raw --name daily --if-changed | is $old
 			glimpse push disk.qcow2 --name daily --if-changed --hide-others
 			glimpse image list --hidden --ids | is $old`},
+		{line: `glimpse push small.raw --name daily --hide-others --dry-run --json | has '"result": "new"'`},
+		{line: `glimpse push small.raw --member other 2>&1 | has 'members other find'`},
 		{line: `f=$'\xf7\xe8.raw'; cp small.raw $f; sha256sum $f key >$f.sums
 			glimpse push $f --if-changed --checksums $f.sums >id; glimpse push $f --if-changed | is $(cat id)`},
 		{line: `glimpse push --from $WEB/disk.qcow2 --store spare | holds disk.qcow2 stores:spare disk_format:qcow2`},

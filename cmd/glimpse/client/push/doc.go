@@ -6,9 +6,13 @@
 // Request prepares a vendor's file for the push. It compares the file with an expected hash, and looks for an image of the same
 // file. Then the package unpack identifies and unpacks the file. Downloads and unpacked disks are temporary files without a name.
 //
+// With Replaces, the image is a build of the package swap (build.go). It stays hidden until all checks have passed, and takes
+// the access of the build that it replaces (access.go).
+//
 // Guarantees:
 //
 //   - A file with another hash than expected leaves no image. The client checks by itself unless the service says that it does.
+//   - With Replaces, a withdrawn file is not shown again. An image that exists never gets wider access (existing.go).
 //   - An empty source leaves no image, unless the user has asked for an image without data. Neither does a file whose
 //     tables show that it holds only a part of its disk (whole.go).
 //   - If the push is interrupted, or its image is known to be incomplete or wrong, it deletes the image. If that fails

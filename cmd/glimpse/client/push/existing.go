@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
+	"maps"
 	"slices"
+	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/client/swap"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -15,81 +17,81 @@ import (
 // fileTag returns the tag for images that were made from a file with this hash. Snapshots would inherit a property.
 func fileTag(h image.FileHash) string { return "file-" + string(h) }
 
-// findExisting returns the image of the user's project that has the name and was made from the file, or no image. The hashes
+// listHashes returns the hashes that the service has found when the file of an image arrived.
+func listHashes(m imageapi.Record) []image.FileHash {
+	return slices.DeleteFunc([]image.FileHash{
+		image.FileHash(m.Text(image.VerifiedHashProperty)), image.FileHash(m.Text(registry.UploadedHashProperty)),
+		image.FileHash(m.Text("os_hash_algo") + ":" + m.Text("os_hash_value")),
+	}, func(h image.FileHash) bool { _, digits := h.Split(); return digits == "" })
+}
+
+// hasHash reports whether the service has found one of these hashes.
+func hasHash(m imageapi.Record, hashes ...image.FileHash) bool {
+	return slices.ContainsFunc(listHashes(m), func(h image.FileHash) bool { return slices.Contains(hashes, h) })
+}
+
+// findExisting returns the image of the user's project that has the name and makes a new image needless, or nil. The hashes
 // in the record of an image with the archive itself don't count if the user wants the disk in it.
-func (r *Request) findExisting(ctx context.Context, isUnpacked bool, hashes ...image.FileHash) (m imageapi.Image, err error) {
-	list, err := r.listNamesakes(ctx)
-	if err != nil {
-		return m, err
-	}
-	list = slices.DeleteFunc(list, func(m imageapi.Record) bool {
-		isEmpty := m["size"] == 0.0 && !r.pointsToVolumes() // versions before 0.9.0 have made such images
-		return isEmpty || r.Replaces && isHidden(m) || !slices.ContainsFunc(hashes, func(h image.FileHash) bool {
-			tags, _ := m["tags"].([]any)
-			return slices.Contains(tags, any(fileTag(h))) || !isUnpacked && hasHash(m, h)
-		})
-	})
-	if len(list) == 0 {
-		return m, nil
-	}
-	owner, err := r.findOwner(ctx)
-	//mutate:replace TestUnchangedFileMakesNoSecondImage m.Text("owner") == owner => true
-	i := slices.IndexFunc(list, func(m imageapi.Record) bool { return owner == "" || m.Text("owner") == owner })
-	if err != nil || i < 0 {
-		return m, err
-	}
-	return r.Session.ShowImage(ctx, list[i].Text("id"))
-}
-
-// listNamesakes returns the images of all projects that have data and exactly the name of the new image.
-func (r *Request) listNamesakes(ctx context.Context) (list []imageapi.Record, err error) {
-	query := url.Values{"name": {imageapi.NameFilter(fmt.Sprint(r.Attributes["name"]))}}
-	err = retryUnreachable(ctx, func() (err error) { list, err = r.Session.ListRecords(ctx, query); return err })
-	return slices.DeleteFunc(list, func(m imageapi.Record) bool {
-		hasData := m.Text("status") == "active" || m.Text("status") == "deactivated"
-		return !hasData || m["name"] != r.Attributes["name"]
-	}), err
-}
-
-func isHidden(m imageapi.Record) bool { return m["os_hidden"] == true }
-
-// HideOthers hides the images that have the name and the project of the image with this id, so that the name selects only
-// this image. It hides none unless this image is active and visible. It returns the ids of the images that it has hidden.
-func (r Request) HideOthers(ctx context.Context, id string) (hidden []string, err error) {
-	list, err := r.listNamesakes(ctx)
-	list = slices.DeleteFunc(list, isHidden)
-	i := slices.IndexFunc(list, func(m imageapi.Record) bool { return m.Text("id") == id && m.Text("status") == "active" })
-	if err != nil || i < 0 {
+func (r *Request) findExisting(ctx context.Context, isUnpacked bool, hashes ...image.FileHash) (imageapi.Record, error) {
+	if err := r.readBuilds(ctx); err != nil {
 		return nil, err
 	}
-	for _, m := range list {
-		//mutate:replace cmd/glimpse.TestNameMeansCurrentFileAfterHideOthers || m.Text("owner") != list[i].Text("owner") =>
-		if m.Text("id") == id || m.Text("owner") != list[i].Text("owner") {
-			continue
-		}
-		err := retryUnreachable(ctx, func() error { return r.Session.UpdateImage(ctx, m, imageapi.Record{"os_hidden": true}) })
-		if err != nil {
-			return hidden, fmt.Errorf("can't hide the image %s: %w", m.Text("id"), err)
-		}
-		hidden = append(hidden, m.Text("id"))
+	isOfFile := func(m imageapi.Record) bool {
+		hasTag := slices.ContainsFunc(hashes, func(h image.FileHash) bool { return slices.Contains(swap.Tags(m), fileTag(h)) })
+		isEmpty := m["size"] == 0.0 && !r.pointsToVolumes() // earlier versions have made such images
+		return swap.HasData(m) && !isEmpty && (hasTag || !isUnpacked && hasHash(m, hashes...))
 	}
-	return hidden, nil
+	if !r.Replaces {
+		same := r.builds.Select(isOfFile).Select(func(m imageapi.Record) bool { return !swap.IsUnfinished(m) })
+		if m := same.Current(); m != nil {
+			return m, nil
+		}
+		return same.Newest(), nil
+	}
+	// A replaced build does not count. So a file that the vendor offers again becomes the newest build.
+	if m := r.builds.Current(); r.IfChanged && swap.IsActive(m) && isOfFile(m) {
+		return m, nil
+	}
+	return r.findWithdrawn(isOfFile), nil
 }
 
-// hasHash reports whether the service has found this hash when the file of an image arrived.
-func hasHash(m imageapi.Record, h image.FileHash) bool {
-	return slices.Contains([]string{
-		m.Text(image.VerifiedHashProperty), m.Text(registry.UploadedHashProperty), m.Text("os_hash_algo") + ":" + m.Text("os_hash_value"),
-	}, string(h))
+// findWithdrawn returns the withdrawn build of a file, or nil. The file is not withdrawn while the name selects it.
+func (r *Request) findWithdrawn(isOfFile func(imageapi.Record) bool) imageapi.Record {
+	if m := r.builds.Current(); swap.IsActive(m) && isOfFile(m) {
+		return nil
+	}
+	//mutate:replace cmd/glimpse.TestWithdrawnBuildStaysWithdrawn Withdrawn() => Withdrawn()[:0]
+	return r.builds.Withdrawn().Select(isOfFile).Newest()
 }
 
-// findOwner returns the project that a new image would belong to, or "" without authentication. Any other project could
-// share an image with the same name and tag.
+func (r *Request) name() string { return fmt.Sprint(r.Attributes["name"]) }
+
+// readBuilds reads the images of the user's project that have the name of the new image.
+func (r *Request) readBuilds(ctx context.Context) (err error) {
+	if r.builds, err = swap.Read(ctx, r.Session, r.name()); err != nil || len(r.builds) == 0 {
+		return err
+	}
+	if r.Session.IsAnonymous() && r.Attributes["owner"] == nil && (!r.Replaces || len(r.builds.OwnedBy("")) == len(r.builds)) {
+		return nil
+	}
+	if r.owner == nil {
+		owner, err := r.findOwner(ctx)
+		if err != nil {
+			return err
+		}
+		r.owner = &owner
+	}
+	//mutate:delete TestUnchangedFileMakesNoSecondImage
+	r.builds = r.builds.OwnedBy(*r.owner)
+	return nil
+}
+
+// findOwner returns the project that a new image would belong to.
 func (r *Request) findOwner(ctx context.Context) (string, error) {
 	if owner, ok := r.Attributes["owner"].(string); ok {
 		return owner, nil
 	}
-	if r.Session.ProjectID != "" || r.Session.IsAnonymous() {
+	if r.Session.ProjectID != "" {
 		return r.Session.ProjectID, nil
 	}
 	// With only a token, nothing but a new image shows its project.
@@ -100,4 +102,115 @@ func (r *Request) findOwner(ctx context.Context) (string, error) {
 	}
 	record, err := r.Session.ShowRecord(ctx, m.ID)
 	return record.Text("owner"), errors.Join(err, probe.deleteImage(ctx, m.ID))
+}
+
+// findChanges returns the properties, tags and minimums that an image lacks. It leaves out the attributes that describe the
+// data or decide about access.
+func findChanges(wanted, m imageapi.Record) imageapi.Record {
+	changes := imageapi.Record{}
+	for name, v := range wanted {
+		switch name {
+		case "id", "name", "owner", "disk_format", "container_format", image.ExpectedHashProperty, "visibility", "os_hidden":
+		case "tags":
+			has := swap.Tags(m)
+			missing := slices.DeleteFunc(swap.Tags(wanted), func(tag string) bool { return slices.Contains(has, tag) })
+			if len(missing) > 0 {
+				changes[name] = slices.Compact(slices.Sorted(slices.Values(append(has, missing...))))
+			}
+		default:
+			if n, isNumber := v.(int); isNumber {
+				v = float64(n)
+			}
+			if m[name] != v {
+				changes[name] = wanted[name]
+			}
+		}
+	}
+	return changes
+}
+
+// keepExisting ends a push whose file has an image already.
+func (r *Request) keepExisting(ctx context.Context, m imageapi.Record) error {
+	id := m.Text("id")
+	if r.Replaces {
+		r.updateMarks(ctx)
+		if err := r.hideReplaced(ctx, nil); err != nil {
+			return err
+		}
+	}
+	wantsHidden := r.asked["os_hidden"] == true
+	if slices.Contains(r.builds.Withdrawn().IDs(), id) && !(wantsHidden && swap.IsActive(m)) {
+		return r.reportWithdrawn(m)
+	}
+	if wantsHidden && !swap.IsHidden(m) {
+		r.addWarning("somebody has shown the image %s, so it stays visible", id)
+	}
+	changes := findChanges(r.asked, m)
+	loss, err := r.narrowAccess(ctx, m, changes)
+	if err == nil && len(changes) > 0 && !r.DryRun {
+		if err = imageapi.Retry(ctx, func() error { return r.Session.UpdateImage(ctx, m, changes) }); err != nil {
+			err = fmt.Errorf("the image %s has this file, but other attributes: %w", id, err)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	r.report.ID, r.report.Outcome, r.report.Changed = id, Unchanged, slices.Sorted(maps.Keys(changes))
+	if len(changes) > 0 {
+		r.report.Outcome = Changed
+	}
+	if loss != "" {
+		r.addWarning("%s lose the image %s", loss, id)
+	}
+	return nil
+}
+
+// narrowAccess adds a narrower visibility to the changes, and names who loses the image. It refuses wider access, because
+// somebody may have taken that access away.
+func (r *Request) narrowAccess(ctx context.Context, m, changes imageapi.Record) (loss string, err error) {
+	visibility := r.asked.Text("visibility")
+	isOther := visibility != "" && visibility != m.Text("visibility")
+	access := swap.Access{Visibility: m.Text("visibility")}
+	if isOther || len(r.Members) > 0 {
+		if access, err = r.readAccess(ctx, m); err != nil {
+			return "", err
+		}
+	}
+	var wider []string
+	if swap.IsWider(visibility, access.Visibility) {
+		wider = append(wider, fmt.Sprintf("is %s and not %s", access.Visibility, visibility))
+	}
+	if missing := slices.DeleteFunc(slices.Clone(r.Members), access.Has); len(missing) > 0 {
+		wider = append(wider, "lacks the members "+strings.Join(missing, ", "))
+	}
+	if r.asked["os_hidden"] == false && swap.IsHidden(m) {
+		wider = append(wider, "is hidden")
+	}
+	//mutate:false cmd/glimpse.TestUnchangedFileNeverWidensAccess
+	if len(wider) > 0 {
+		return "", imageapi.Errorf(imageapi.Failed, "the image %s has this file, but it %s. An unchanged file never widens "+
+			"access, because somebody may have taken the access away. Change the image with `openstack image`, or change the flags",
+			m.Text("id"), strings.Join(wider, ", and it "))
+	}
+	if !isOther {
+		return "", nil
+	}
+	changes["visibility"] = visibility
+	return access.DescribeLoss(swap.Access{Visibility: visibility}), nil
+}
+
+// reportWithdrawn fails if the name should select an image, and selects none.
+func (r *Request) reportWithdrawn(m imageapi.Record) error {
+	r.report.ID, r.report.Outcome = m.Text("id"), Withdrawn
+	how, undo := "hidden", "--unhidden"
+	if !swap.IsActive(m) {
+		how, undo = "deactivated", "--activate --unhidden"
+	}
+	r.addWarning("this file stays withdrawn, because somebody has %s its image. To release it: openstack image set %s %s",
+		how, undo, m.Text("id"))
+	if r.Replaces && r.report.Current == "" {
+		return imageapi.Errorf(imageapi.Failed, "the name %q selects no active image. "+
+			"Show an earlier build with `openstack image set --unhidden ID`, or push another file", r.name())
+	}
+	return nil
 }

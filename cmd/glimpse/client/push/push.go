@@ -146,6 +146,10 @@ func (c Config) checkIDIsFree(ctx context.Context, id string) error {
 func (c Config) deleteImage(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
 	defer cancel()
+	//mutate:false cmd/glimpse.TestInterruptedJobKeepsBuildThatAnotherHasShown
+	if c.isFinishedByAnother(ctx, id) {
+		return nil
+	}
 	if c.Attributes["protected"] == true { // if this fails, the deletion names the cause
 		_ = c.Session.UpdateImage(ctx, imageapi.Record{"id": id, "protected": true}, imageapi.Record{"protected": false})
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha512"
+	"errors"
 	"hash"
 	"io"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/client/swap"
 	"glimpse/registry/image"
 )
 
@@ -23,26 +25,61 @@ type Request struct {
 	IfChanged bool           // create no image if one with the name was made from the same file
 	// KeepFormats says that the user has named formats that a refused kernel must keep.
 	KeepFormats bool
-	// Replaces announces a call of HideOthers. A hidden image then does not count for IfChanged, because its name does not
-	// select it. So a file that the vendor offers again becomes the current image again.
+	// Replaces makes the image a build that replaces the other images of the project with its name; see the package swap.
 	Replaces bool
+	Members  []string // projects with which a new image is shared
+	DryRun   bool     // read and check the file, but change nothing
 	// BeginStep names the step whose bytes Progress counts from now on. total is -1 if it is unknown.
 	BeginStep func(verb string, total int64)
+
+	asked   imageapi.Record // Attributes before the push has added any
+	owner   *string         // project of the builds; nil: not yet known
+	builds  swap.Builds     // as last read
+	resumed string          // id of the unfinished build that this push continues
+	report  Report
 }
 
 // Result describes the image of a Request.
 type Result struct {
-	Image    imageapi.Image
-	Proof    string // algorithm with which the sent data was compared with the record; "": none
-	Existed  bool   // nothing was sent
-	Imported bool   // the service has downloaded the file
+	Report
+	Image    imageapi.Image // only if the push has sent or resumed one
+	Proof    string         // algorithm with which the sent data was compared with the record; "": none
+	Resumed  bool           // an earlier job has sent the data
+	Imported bool           // the service has downloaded the file
 	Unpacked bool
-	Warning  string // "": none
+	Warning  string // "": none; also in Warnings
+
+	existing imageapi.Record // makes a new image needless
 }
 
-// Do creates the image, unless it exists and IfChanged is set.
+// Do creates the image, unless it exists and IfChanged is set. After an error, the report says what was done before.
 func (r Request) Do(ctx context.Context) (Result, error) {
-	r.Attributes = maps.Clone(r.Attributes)
+	r.asked, r.Attributes = r.Attributes, maps.Clone(r.Attributes)
+	result, err := r.send(ctx)
+	if result.Warning != "" && err == nil {
+		r.addWarning("%s", result.Warning)
+	}
+	switch id := result.Image.ID; {
+	case errors.Is(err, errDryRun):
+		err = r.planBuild(ctx)
+	case err != nil:
+	case result.existing != nil:
+		err = r.keepExisting(ctx, result.existing)
+	case r.Replaces:
+		result.Resumed, err = id == r.resumed, r.finishBuild(ctx, id)
+	default:
+		r.report.ID, r.report.Outcome = id, New
+		err = r.share(ctx, id, r.withMembers(swap.Access{}).Members)
+	}
+	result.Report = r.report
+	return result, err
+}
+
+// send finds the image of the file, or creates and checks it.
+func (r *Request) send(ctx context.Context) (Result, error) {
+	if err := r.checkMembers(r.asked.Text("visibility")); err != nil {
+		return Result{}, err
+	}
 	if r.Stream != nil && r.Attributes["disk_format"] == nil {
 		return Result{}, imageapi.Errorf(imageapi.Usage, "the disk format of standard input can't be detected; set --disk-format")
 	}
@@ -51,12 +88,17 @@ func (r Request) Do(ctx context.Context) (Result, error) {
 			return Result{}, err
 		}
 	}
+	if r.Replaces {
+		if err := r.prepareBuild(ctx); err != nil {
+			return Result{}, err
+		}
+	}
 	switch {
 	case r.URL != "":
 		return r.pushURL(ctx)
 	case r.File != nil:
 		return r.pushFile(ctx, localFile{SectionReader: io.NewSectionReader(r.File, 0, r.Size)})
-	case r.Expected == "" && !r.IfChanged && (r.KeepFormats || r.Attributes["disk_format"] != "aki"):
+	case r.Expected == "" && !r.IfChanged && !r.DryRun && (r.KeepFormats || r.Attributes["disk_format"] != "aki"):
 		return r.pushStream(ctx)
 	}
 	r.BeginStep("reading", -1)
@@ -77,16 +119,17 @@ func (r *Request) pushFile(ctx context.Context, f localFile) (result Result, err
 	}
 	verdict, refusal := r.judge(f) // a wrong hash says more, and an existing image ends the push
 	result.Unpacked = verdict.IsArchive
-	hashes, err := r.checkFile(ctx, f, r.IfChanged || result.Unpacked)
+	mayExist := r.IfChanged || len(r.builds.Withdrawn()) > 0
+	hashes, err := r.checkFile(ctx, f, mayExist || result.Unpacked)
 	if err != nil {
 		return result, err
 	}
 	r.fileHashes = hashes
-	if r.IfChanged {
+	if mayExist {
 		m, err := r.findExisting(ctx, result.Unpacked, hashes...)
-		wasUnpacked := verdict.IsBootFile && m.Size != nil && *m.Size != f.Size() // by version 0.4.0
-		if err != nil || m.ID != "" && !wasUnpacked {
-			return Result{Image: m, Existed: true}, cmp.Or(err, r.Source.confirmUnchanged(ctx, hashes))
+		wasUnpacked := verdict.IsBootFile && m["size"] != nil && m.Size() != f.Size() // by an earlier version
+		if err != nil || m != nil && !wasUnpacked {
+			return Result{existing: m}, cmp.Or(err, r.Source.confirmUnchanged(ctx, hashes))
 		}
 	}
 	if r.IfChanged || result.Unpacked {
@@ -120,12 +163,22 @@ func (r *Request) pushFile(ctx context.Context, f localFile) (result Result, err
 		r.Store, r.Stores = r.Stores[0], nil
 	}
 	r.URL, r.Stream, r.File, r.Size = "", nil, f, f.Size()
-	r.BeginStep("pushing", f.Size())
 	run := r.Run
 	if head, _ := readHead(f.reader()); r.isKernelLikeDisk(head) { // the upload reports a file that can't be read
 		run = r.runForKernel
 	}
-	if result.Image, result.Proof, err = run(ctx); err == nil {
+	upload := func(ctx context.Context) (imageapi.Image, string, error) {
+		r.BeginStep("pushing", f.Size())
+		return run(ctx)
+	}
+	hashData := func() (image.FileHash, error) {
+		sum := sha512.New()
+		r.BeginStep("hashing", f.Size())
+		err := r.copyData(ctx, sum, f.reader())
+		h := image.SumOf(sum)
+		return h, cmp.Or(err, r.Source.confirmUnchanged(ctx, append(slices.Clip(hashes), h)))
+	}
+	if result.Image, result.Proof, err = r.createOrResume(ctx, upload, hashData); err == nil {
 		err = r.confirmCheck(ctx, result.Image.ID, true)
 	}
 	return result, r.markMismatch(err)

@@ -27,10 +27,10 @@ var refusedContent = regexp.MustCompile(`(?i)^the import failed: .*` +
 
 // pushURL lets the service download the file, unless this machine must see the data.
 func (r *Request) pushURL(ctx context.Context) (Result, error) {
-	if r.IfChanged && r.Expected != "" {
+	if (r.IfChanged || r.Replaces) && r.Expected != "" {
 		m, err := r.findExisting(ctx, !r.KeepBytes && unpack.IsArchiveName(r.FileName), r.Expected)
-		if err != nil || m.ID != "" {
-			return Result{Image: m, Existed: true}, err
+		if err != nil || m != nil {
+			return Result{existing: m}, err
 		}
 	}
 	declared, _ := r.Attributes["disk_format"].(string)
@@ -88,7 +88,7 @@ func (r *Request) importURL(ctx context.Context, format string) (Result, error) 
 	if mayBeKernel {
 		run = r.runForKernel
 	}
-	m, _, err := run(ctx)
+	m, _, err := r.createOrResume(ctx, run, func() (image.FileHash, error) { return r.Expected, nil })
 	if err == nil {
 		err = r.confirmCheck(ctx, m.ID, false)
 	}

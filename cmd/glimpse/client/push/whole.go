@@ -95,7 +95,7 @@ func (r *Request) pushStream(ctx context.Context) (result Result, err error) {
 		r.Stream = &wholeStream{from: r.Stream, tables: tables}
 	}
 	r.BeginStep("pushing", -1)
-	if result.Image, result.Proof, err = r.Run(ctx); err == nil {
+	if result.Image, result.Proof, err = r.createOrResume(ctx, r.Run, nil); err == nil {
 		result.Warning, err = r.confirmWhole(ctx, result.Image, tables)
 	}
 	return result, markPartial(err)
