@@ -14,7 +14,7 @@ type DelayedDeletes interface {
 	// FinishDelete changes the status to deleted. It returns the locations whose data must be deleted: none while a
 	// host holds the image. It returns NotFound unless the image was pending_delete for longer than age.
 	FinishDelete(ctx context.Context, id string, age time.Duration) (image.Image, error)
-	// RestoreImage makes the image active again, with all that belonged to it, or returns NotFound.
+	// RestoreImage gives the image its former status again, with all that belonged to it, or returns NotFound.
 	RestoreImage(ctx context.Context, id string) (image.Image, error)
 }
 

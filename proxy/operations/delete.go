@@ -34,8 +34,8 @@ func (s *Service) Delete(ctx context.Context, m image.Image) error {
 		if m.Protected {
 			return image.Errorf(image.Forbidden, "Image %s is protected and cannot be deleted.", m.ID)
 		}
-		// As in Glance, only active images with data are deleted with a delay.
-		if s.cfg.DelayedDelete && m.Status == image.Active && len(m.Locations) > 0 {
+		//mutate:replace cmd/glimpse.TestDeactivatedImageIsRestoredAsDeactivated m.HasData() => m.Status == image.Active
+		if s.cfg.DelayedDelete && m.HasData() && len(m.Locations) > 0 {
 			return m.SetStatus(image.PendingDelete)
 		}
 		return m.SetStatus(image.Deleted)

@@ -238,6 +238,21 @@ func TestChangeNeedsTheRecordThatWasChecked(t *testing.T) {
 	}
 }
 
+func TestCallerDeletesDeactivatedImageItself(t *testing.T) {
+	for status, isDelegated := range map[image.Status]bool{image.Active: true, image.Deactivated: false} {
+		p := newPair(t)
+		id := p.create(image.Location{URL: "file:///a"})
+		p.db.Exec("UPDATE images SET status = '" + string(status) + "'")
+		p.traffic = ""
+		_, err := p.Update(t.Context(), id, func(m *image.Image) error { return m.SetStatus(image.PendingDelete) })
+		testkit.Must(t, err)
+		m, err := p.db.RestoreImage(t.Context(), id)
+		if err != nil || m.Status != status || (p.traffic != "") != isDelegated {
+			t.Errorf("%s: restored as %s, %v; the nodes have exchanged %q", status, m.Status, err, p.traffic)
+		}
+	}
+}
+
 func TestFenceOfCallerCounts(t *testing.T) {
 	p := newPair(t)
 	lost := registry.WithServiceLease(t.Context(), registry.ServiceLease{Service: "scrubber", Fence: 1})

@@ -77,6 +77,11 @@ func (r *Registry) update(ctx context.Context, c change, fn func(*image.Image) e
 			}
 			return image.Image{}, err
 		}
+		// A delegate of an earlier version would not record that the image must return as deactivated.
+		//mutate:false TestCallerDeletesDeactivatedImageItself
+		if before.Status == image.Deactivated && c.After.Status == image.PendingDelete {
+			break
+		}
 		hideURLs(&c.After, before)
 		if m, err = r.change(ctx, c); !errors.Is(err, errOutdated) {
 			restoreURLs(&m, before)

@@ -14,7 +14,7 @@ func TestStatusTransitionsMatchGlance(t *testing.T) {
 	want := map[Status]string{
 		Queued: "saving uploading importing active deleted", Saving: "queued active killed deleted",
 		Uploading: "queued importing deleted", Importing: "queued active deleted",
-		Active: "deactivated pending_delete deleted", Deactivated: "active deleted",
+		Active: "deactivated pending_delete deleted", Deactivated: "active pending_delete deleted",
 		Killed: "deleted", PendingDelete: "active deleted", Deleted: "",
 	}
 	for _, from := range all {

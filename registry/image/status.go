@@ -18,7 +18,8 @@ const (
 	Deleted       Status = "deleted"
 )
 
-// transitions contains the allowed changes of the status, as in Glance.
+// transitions contains the allowed changes of the status, as in Glance. Only Glimpse deletes a deactivated image with a
+// delay.
 var transitions = map[Status][]Status{
 	Queued:        {Saving, Uploading, Importing, Active, Deleted},
 	Saving:        {Active, Killed, Deleted, Queued},
@@ -27,7 +28,7 @@ var transitions = map[Status][]Status{
 	Active:        {PendingDelete, Deleted, Deactivated},
 	Killed:        {Deleted},
 	PendingDelete: {Deleted, Active},
-	Deactivated:   {Active, Deleted},
+	Deactivated:   {Active, PendingDelete, Deleted},
 }
 
 // CanBecome reports whether the status may change from s to next.

@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"context"
+	"strconv"
 	"time"
 
 	"glimpse/registry/image"
@@ -56,7 +57,36 @@ func (w *writer) releaseLocations(id string) {
 	w.markUploadsDue(id)
 }
 
-// RestoreImage makes an image active again.
+// deactivatedMark is the name of a deleted row in image_properties. The row says that the image was deactivated when it
+// was deleted at the row's created_at. The value is the os_hidden of that time. Other programs ignore the row, and
+// their purges remove it together with the image's properties.
+const deactivatedMark = "os_glance_deactivated_before_deletion"
+
+// markDeactivated follows the delayed deletion of an image. Glance's scrubber and earlier versions restore each image
+// as active. So a deactivated image also becomes hidden, and its name does not select it after such a restore.
+func (w *writer) markDeactivated(old image.Image) {
+	w.Exec("DELETE FROM image_properties WHERE image_id = ? AND name = ?", old.ID, deactivatedMark)
+	if old.Status != image.Deactivated {
+		return
+	}
+	earlier := w.db.dialect.FormatTime(w.Time.Add(-time.Second)) // so no restore makes the row a property
+	w.Exec("INSERT INTO image_properties (image_id, name, value, created_at, deleted_at, deleted)"+
+		" VALUES (?, ?, ?, ?, ?, 1)", old.ID, deactivatedMark, strconv.FormatBool(old.Hidden), w.TimeText(), earlier)
+	w.Exec("UPDATE images SET os_hidden = 1 WHERE id = ?", old.ID)
+}
+
+// formerState returns the status and os_hidden that an image had before its delayed deletion.
+func (w *writer) formerState(deleted image.Image) (status image.Status, isHidden bool) {
+	mark := w.Row("SELECT p.value FROM image_properties p JOIN images i ON i.id = p.image_id"+
+		" WHERE i.id = ? AND p.name = ? AND p.created_at = i.deleted_at", deleted.ID, deactivatedMark)
+	//mutate:true TestConformance/sqlite/delayed_deletes
+	if mark == nil {
+		return image.Active, deleted.Hidden
+	}
+	return image.Deactivated, mark[0].String == "true"
+}
+
+// RestoreImage makes an image active or deactivated again.
 func (db *DB) RestoreImage(ctx context.Context, id string) (image.Image, error) {
 	return db.changePendingDelete(ctx, "restore", id, func(w *writer, old *record) (image.Image, error) {
 		if len(old.Locations) == 0 {
@@ -68,7 +98,9 @@ func (db *DB) RestoreImage(ctx context.Context, id string) (image.Image, error) 
 				" AND deleted_at >= (SELECT i.deleted_at FROM images i WHERE i.id = ?)", w.TimeText(), old.ID, old.ID)
 		}
 		w.Exec("UPDATE image_locations SET status = 'active', deleted = 0, deleted_at = NULL, updated_at = ? WHERE image_id = ? AND status = 'pending_delete'", w.TimeText(), old.ID)
-		w.Exec("UPDATE images SET status = 'active', deleted = 0, deleted_at = NULL, updated_at = ? WHERE id = ?", w.TimeText(), old.ID)
+		status, isHidden := w.formerState(old.Image)
+		w.Exec("UPDATE images SET status = ?, os_hidden = ?, deleted = 0, deleted_at = NULL, updated_at = ?"+
+			" WHERE id = ?", string(status), isHidden, w.TimeText(), old.ID)
 		restored, err := db.loadOne(ctx, w, old.ID, nil)
 		if err != nil {
 			return image.Image{}, err

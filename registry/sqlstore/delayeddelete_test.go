@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -24,6 +25,21 @@ var delayedDeleteTests = testGroup{
 		}
 		if _, err := r.Member(t.Context(), m.ID, "friend"); err != nil {
 			t.Error(err)
+		}
+	},
+	"a restored image has its former status": func(t *testing.T, r registry.Registry) {
+		id := deleteLater(t, r).ID
+		_, err := r.RestoreImage(t.Context(), id)
+		testkit.Must(t, err)
+		for _, isHidden := range []bool{false, true} {
+			for _, status := range []image.Status{image.Deactivated, image.Deactivated, image.Active} {
+				before := updateImage(t, r, id, func(m *image.Image) { m.Status, m.Hidden = status, isHidden })
+				updateImage(t, r, id, func(m *image.Image) { m.Status = image.PendingDelete })
+				m, err := r.RestoreImage(t.Context(), id)
+				if err != nil || m.Status != status || m.Hidden != isHidden || !maps.Equal(m.Properties, before.Properties) {
+					t.Errorf("got %+v, %v; before %+v", m, err, before)
+				}
+			}
 		}
 	},
 	"an image is finally deleted once": func(t *testing.T, r registry.Registry) {

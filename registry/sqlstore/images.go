@@ -190,6 +190,9 @@ func (w *writer) softDelete(old *record, m image.Image) (image.Image, error) {
 	for _, table := range []string{"image_properties", "image_tags", "image_members"} {
 		w.Exec("UPDATE "+table+" SET deleted = 1, deleted_at = ?, updated_at = ? WHERE image_id = ? AND deleted = 0", at, at, m.ID)
 	}
+	if m.Status == image.PendingDelete {
+		w.markDeactivated(old.Image)
+	}
 	w.incrementVersion(m.ID)
 	held := m.Status == image.Deleted && w.removeEndedHolds(m.ID)
 	data := m.Status
