@@ -58,6 +58,7 @@ func (r *request) beginTransfer() {
 	if kind == history.Upload {
 		t.Target = truncate(r.requestedStore())
 	}
+	t.IsForCopy = r.header(image.PurposeHeader) == image.PurposeCopy
 	r.transfer = r.server.cfg.History.Begin(t)
 	r.traceCtx = r.transfer.Attach(r.traceCtx)
 	//mutate:false cmd/tests/systest.TestPullGetsChunkWhileItArrives

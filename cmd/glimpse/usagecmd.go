@@ -20,7 +20,7 @@ type usageCmd struct {
 	jsonFlag
 	Project string `help:"Only the images of this project." placeholder:"ID"`
 	Store   string `help:"Only the copies in this store." placeholder:"ID"`
-	Idle    age    `help:"List only images without a known download for this time, such as 30d. They may still be in use." placeholder:"AGE"`
+	Idle    age    `help:"List only images without a known download for this time, such as 30d. They may still be in use. Fails if a node is missing." placeholder:"AGE"`
 	Sort    string `help:"List the largest images first (size), or those with the oldest last download (download)." enum:"size,download" default:"size"`
 	Since   age    `help:"In front of a Glance: show the traffic of this time, such as 7d, instead of the last day." placeholder:"AGE"`
 	Limit   int    `help:"List N images and projects." default:"20" placeholder:"N"`

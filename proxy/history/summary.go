@@ -63,7 +63,7 @@ func (s *summary) clone() summary {
 
 // add spreads a transfer evenly over its periods.
 func (s *summary) add(t Transfer) {
-	if t.isDownload() && t.Bytes > 0 {
+	if t.isUse() {
 		s.noteDownload(strings.ToLower(t.Image), t.End().Unix()) // MySQL finds an id in any case
 	}
 	if t.Kind == Redirect || t.Kind == Record || t.Kind == Change {
@@ -162,7 +162,7 @@ func (l *Log) LastDownloads(ctx context.Context) (all map[string]int64, since ti
 	err = l.withSummary(ctx, func() {
 		all, since = maps.Clone(l.summary.LastDownloads), l.summary.Since
 		for e := range l.running {
-			if t := e.currentLocked(); t.isDownload() && t.Bytes > 0 {
+			if t := e.currentLocked(); t.isUse() {
 				all[strings.ToLower(t.Image)] = time.Now().Unix()
 			}
 		}

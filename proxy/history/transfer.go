@@ -77,6 +77,8 @@ type Transfer struct {
 	Edit   string `json:",omitzero"` // of a change: an Edit as JSON
 	// Forwarded is the reason for which the data of a fetch has passed to a client without the cache, or "".
 	Forwarded string `json:",omitzero"`
+	// IsForCopy marks a download that only copies the image to another place. No line has this field.
+	IsForCopy bool `json:"-"`
 }
 
 // End returns the time of the last byte.
@@ -90,6 +92,9 @@ func (t Transfer) StoreWait() time.Duration {
 }
 
 func (t Transfer) isDownload() bool { return t.Kind == Download || t.Kind == Blocks }
+
+// isUse reports whether the transfer counts as the last download of its image.
+func (t Transfer) isUse() bool { return t.isDownload() && t.Bytes > 0 && !t.IsForCopy }
 
 // isStep reports whether the transfer only serves other transfers.
 func (t Transfer) isStep() bool { return t.Kind == Redirect || t.Kind == Fetch || t.Kind == Record }

@@ -22,6 +22,9 @@ const StoreAsProperty = "glimpse_store_as"
 // uploaded file of an image that was converted meanwhile. Other services ignore the header.
 const FileSizeHeader = "X-Glimpse-File-Size"
 
+// A download whose PurposeHeader is PurposeCopy only copies the image, so it does not show that anybody uses the image.
+const PurposeHeader, PurposeCopy = "X-Glimpse-Purpose", "copy"
+
 // UploadedFile describes the qcow2 file from which the data of an image was converted. Unknown fields are empty.
 type UploadedFile struct {
 	Size     int64  `json:"size"`

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -283,6 +284,11 @@ func (s *Session) ReadHead(ctx context.Context, id string, n, size int64, stall 
 
 // openData returns a response with the status 200 or 206. Its body returns io.EOF only if it is complete.
 func (s *Session) openData(ctx context.Context, base, path string, header http.Header, stall time.Duration) (*http.Response, error) {
+	if s.ForCopies {
+		marked := http.Header{image.PurposeHeader: {image.PurposeCopy}}
+		maps.Copy(marked, header)
+		header = marked
+	}
 	var host string
 	watchdog := httpread.Watchdog{Limit: stall, MinBytes: minBytesPerStall, Cause: errStalled}
 	watchdog.Translate = func(ctx context.Context, err error) error {

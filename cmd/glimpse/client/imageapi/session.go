@@ -37,6 +37,7 @@ const maxResponse = 16 << 20
 type Session struct {
 	Endpoint  string // without a slash at the end
 	ProjectID string // of the token; "" if it has none, or if Keystone was not asked
+	ForCopies bool   // the downloads don't count as a use of their images; set it before the first one
 	http      *http.Client
 	passcode  bool                        // the login has used one
 	toNodes   atomic.Pointer[http.Client] // for other servers than the endpoint, from the first health check on

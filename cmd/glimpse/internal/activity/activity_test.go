@@ -170,6 +170,7 @@ func TestUsageJoinsSizesAndDownloads(t *testing.T) {
 		begin(nodes["b"], history.Download, "USED", meter.Client)()
 		a := nodes["a"]
 		a.Database, a.StoreOf = all, func(l image.Location) string { return l.Status }
+		a.Nodes = func() []Node { return []Node{{"a", "a", false}, {"b", "b", false}} }
 		for _, c := range []struct {
 			query UsageQuery
 			want  string
@@ -199,6 +200,22 @@ func TestUsageJoinsSizesAndDownloads(t *testing.T) {
 			if got += fmt.Sprintf(" +%d", u.MoreImages); got != c.want || !u.Since.Equal(began) {
 				t.Errorf("%+v since %v:\ngot  %s\nwant %s", c.query, u.Since, got, c.want)
 			}
+		}
+	})
+}
+
+func TestIdleImagesNeedAllNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newCluster(t)["a"]
+		a.Database = copies{}
+		for _, other := range a.Nodes()[1:] {
+			a.Nodes = func() []Node { return []Node{{"a", "a", false}, other} }
+			_, err := a.Usage(t.Context(), UsageQuery{Limit: 1, Idle: time.Hour})
+			if isNamed := strings.Contains(fmt.Sprint(err), "("+other.Name+": it"); isNamed == (other.Name == "b") {
+				t.Errorf("with the node %s: %v", other.Name, err)
+			}
+			_, err = a.Usage(t.Context(), UsageQuery{Limit: 1})
+			testkit.Must(t, err)
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -83,6 +84,10 @@ func (c *Cluster) Usage(ctx context.Context, q UsageQuery) (Usage, error) {
 		return Usage{}, err
 	}
 	answers, known := c.askAll(ctx, question{LastDownloads: true})
+	//mutate:false TestIdleImagesNeedAllNodes
+	if q.Idle > 0 && len(known.Missing) > 0 {
+		return Usage{}, missingDownloadsError(known.Missing)
+	}
 	u.Coverage = known
 	for _, n := range known.Nodes {
 		if u.Since == nil || n.Since.Before(*u.Since) {
@@ -111,6 +116,15 @@ func (c *Cluster) Usage(ctx context.Context, q UsageQuery) (Usage, error) {
 	shown := min(len(u.Images), max(q.Limit, 0))
 	u.Images, u.MoreImages = u.Images[:shown], len(u.Images)-shown
 	return u, nil
+}
+
+func missingDownloadsError(missing []MissingNode) error {
+	var nodes []string
+	for _, n := range missing {
+		nodes = append(nodes, n.Name+": "+n.Reason)
+	}
+	return fmt.Errorf("images in use could look idle, because the downloads of some nodes are unknown (%s); "+
+		"repair these nodes, or run glimpse cluster forget for a node that is gone", strings.Join(nodes, "; "))
 }
 
 func (m ImageUsage) lastUse() time.Time { return *cmp.Or(m.LastDownload, &m.Created) }
