@@ -191,7 +191,7 @@ func policyBool(b bool) string {
 
 // mayAccessProperty reports whether the property protections allow an action on a custom property.
 func (r *request) mayAccessProperty(name string, action policy.PropertyAction) bool {
-	return r.caller.Anonymous || r.policy.AllowsProperty(name, action, r.credentials)
+	return r.caller.Anonymous || servesVerification(name, action) || r.policy.AllowsProperty(name, action, r.credentials)
 }
 
 // mayReadProperty reports whether the caller may read a custom property. Otherwise it does not exist for the caller.

@@ -74,7 +74,7 @@ func (r *request) parseNewImage(body map[string]any) (image.Image, error) {
 		}
 	}
 	r.dropInheritedHash(&m)
-	if err := r.applyHashTags(image.Image{}, &m); err != nil {
+	if err := m.ApplyHashTags(image.Image{}); err != nil {
 		return m, err
 	}
 	//mutate:delete TestOperatorRequiresImageProperties

@@ -16,6 +16,7 @@ import (
 func listFeatures(r *request) error {
 	return r.respondJSON(fasthttp.StatusOK, map[string]any{
 		"features": []string{image.ExpectedHashProperty}, "image_size_cap": r.server.cfg.Limits.SizeCap,
+		"import_plugins": r.server.cfg.Import != nil && r.server.cfg.Import.HasPlugins(),
 	})
 }
 
@@ -31,20 +32,12 @@ func (r *request) dropInheritedHash(m *image.Image) {
 		"request_id", r.id, "image", m.ID, "server", truncate(m.Properties["instance_uuid"]), "hash", fmt.Sprintf("%.140s", text))
 }
 
-// applyHashTags lets a tag set or remove the expected hash, if the caller may do the same with the property.
-func (r *request) applyHashTags(before image.Image, m *image.Image) error {
-	const name = image.ExpectedHashProperty
-	old := m.Properties[name]
-	if err := m.ApplyHashTags(before); err != nil || m.Properties[name] == old {
-		return err
-	}
-	action := policy.UpdateProperty
-	if old == "" {
-		action = policy.CreateProperty
-	} else if m.Properties[name] == "" {
-		action = policy.DeleteProperty
-	}
-	return r.checkProperty(name, action)
+// servesVerification reports whether a client needs an action on a property to have its file verified. Property
+// protections don't cover these actions: a Glance's file knows none of these names, and would forbid them by its rule
+// for all other properties. An expected hash can only refuse a file, and the other hashes are those of the image's file.
+func servesVerification(name string, action policy.PropertyAction) bool {
+	isResult := name == image.VerifiedHashProperty || name == registry.UploadedHashProperty
+	return name == image.ExpectedHashProperty || isResult && action == policy.ReadProperty
 }
 
 const setHashEarlier = "Set " + image.ExpectedHashProperty + " before the file arrives. With Ansible, use the tag " +

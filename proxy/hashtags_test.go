@@ -81,17 +81,22 @@ func TestLateHashTagChangesNothing(t *testing.T) {
 	}
 }
 
-func TestHashTagNeedsPermissionForTheProperty(t *testing.T) {
+func TestFilesAreVerifiedBesidePropertyProtections(t *testing.T) {
 	e, err := policy.Configure(policy.Config{Properties: []policy.PropertyRule{
-		{Names: ".*", Allowed: map[policy.PropertyAction]string{"create": "admin", "read": "@", "update": "admin", "delete": "admin"}},
+		{Names: ".*", Allowed: map[policy.PropertyAction]string{"create": "admin", "read": "admin", "update": "admin", "delete": "admin"}},
 	}})
 	testkit.Must(t, err)
 	n := newWebNode(t, func(c *Config) { c.Policy = func() *policy.Engine { return e } })
-	id, tag := n.newImage(memberToken, ""), hashTag(sha256Text(nil))
-	path := "/v2/images/" + id + "/tags/" + tag
-	n.checkCode("a member adds", n.request(memberToken, "PUT", path, ""), 403)
-	n.checkCode("an admin adds", n.request(adminToken, "PUT", path, ""), 204)
-	n.checkCode("a member removes", n.request(memberToken, "DELETE", path, ""), 403)
+	hash := sha256Text([]byte("x"))
+	for _, fields := range []string{`, "tags": ["` + hashTag(hash) + `"]`, `, "glimpse_expected_hash": "` + hash + `"`} {
+		id := n.newActiveImage(memberToken, fields, []byte("x"))
+		if m := n.get(memberToken, "/v2/images/"+id).decodeJSON(t); m[image.VerifiedHashProperty] != hash {
+			t.Errorf("with %s, a member sees %v", fields, m)
+		}
+	}
+	for _, name := range []string{"glimpse_expected_hash2", image.VerifiedHashProperty} {
+		n.checkCode(name, n.postImage(memberToken, `{"`+name+`": "`+hash+`"}`), 403)
+	}
 }
 
 func TestDroppedHashOfSnapshotIsLogged(t *testing.T) {

@@ -85,7 +85,7 @@ func (r *request) applyPatch(m *image.Image, patch *imagePatch) error {
 	if err := image.ValidateChange(before, *m, r.server.cfg.Limits); err != nil {
 		return err
 	}
-	if err := cmp.Or(r.applyHashTags(before, m), settleExpectedHash(before, m)); err != nil {
+	if err := cmp.Or(m.ApplyHashTags(before), settleExpectedHash(before, m)); err != nil {
 		return err
 	}
 	if n := len(m.Properties); n > len(before.Properties) {
@@ -218,7 +218,7 @@ func (r *request) changeTags(fn func(*image.Image, string) error) error {
 		if err := fn(m, tag); err != nil {
 			return err
 		}
-		return cmp.Or(r.checkOwner(*m), r.applyHashTags(before, m))
+		return cmp.Or(r.checkOwner(*m), m.ApplyHashTags(before))
 	}); err != nil {
 		return err
 	}

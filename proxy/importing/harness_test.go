@@ -303,6 +303,8 @@ type fakePlugins struct{ convert, inject bool }
 
 func (p *fakePlugins) NeedsData() bool { return p.convert }
 
+func (p *fakePlugins) IsEmpty() bool { return !p.convert && !p.inject }
+
 func (p *fakePlugins) Apply(_ context.Context, d plugins.Data, _ []string) (plugins.Data, error) {
 	d.Image = d.Image.Clone()
 	if p.inject {

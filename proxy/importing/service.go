@@ -49,6 +49,7 @@ type RemoteSource interface {
 type Plugins interface {
 	// NeedsData reports whether a plugin reads or changes the data. If not, Apply accepts a nil Body.
 	NeedsData() bool
+	IsEmpty() bool
 	Apply(ctx context.Context, d plugins.Data, roles []string) (plugins.Data, error)
 }
 
@@ -144,6 +145,9 @@ func New(c Config) *Service {
 
 // Methods returns the enabled methods.
 func (s *Service) Methods() []Method { return slices.Clone(s.cfg.Methods) }
+
+// HasPlugins reports whether an import can give another image than an upload of the same file.
+func (s *Service) HasPlugins() bool { return !s.cfg.Plugins.IsEmpty() }
 
 // Stage stores the body in the default store. The image gets the status uploading.
 func (s *Service) Stage(ctx context.Context, u operations.Upload) (image.Image, error) {

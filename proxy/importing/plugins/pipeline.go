@@ -108,6 +108,9 @@ func New(c Config) (*Pipeline, error) {
 	return p, nil
 }
 
+// IsEmpty reports whether Apply changes nothing.
+func (p *Pipeline) IsEmpty() bool { return len(p.plugins) == 0 }
+
 // NeedsData reports whether a plugin reads or changes the data. If not, Apply accepts a nil Body.
 func (p *Pipeline) NeedsData() bool {
 	return slices.Contains(p.config.Plugins, decompression) || slices.Contains(p.config.Plugins, Conversion)
