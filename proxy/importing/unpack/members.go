@@ -131,6 +131,9 @@ func (l *listing) readUntil(isWanted func(member) bool) (member, error) {
 			if isWanted(m) {
 				return m, nil
 			}
+			if err := l.readFirmware(m); err != nil {
+				return m, err
+			}
 		}
 		if l.kind.name == "zip" { // tar skips the rest by itself, and without the holes of sparse files
 			if _, err := io.Copy(io.Discard, content); err != nil {

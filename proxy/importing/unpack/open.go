@@ -21,6 +21,8 @@ type Options struct {
 	Size   int64  // bytes; -1: unknown
 	Format string // the disk_format that the user has declared; "": the content must fit the name instead
 	Limits
+	// FoundUEFI is called if the description in an OVA says that the guest boots with UEFI. With nil, nothing reads it.
+	FoundUEFI func()
 }
 
 // Verdict says what a file is.
@@ -84,6 +86,21 @@ func Look(r io.Reader, o Options) (Verdict, error) {
 		return u.judge(f, k, isBootFile, false)
 	}
 	return Verdict{IsArchive: true}, nil
+}
+
+// StartSize is the number of bytes that show the disk in a usual archive.
+const StartSize = 4 << 20
+
+// PacksDisk reports whether the first StartSize bytes of a file show an archive with a disk.
+func PacksDisk(r io.Reader, o Options) bool {
+	o.Size, o.Format = -1, ""
+	u, f := begin(io.LimitReader(r, StartSize), o)
+	u.chosen = map[int]int{} // a member counts only if it looks like a disk
+	disk, err := u.open(f, 0)
+	if err != nil || !disk.IsArchive || disk.IsBootFile {
+		return false
+	}
+	return !isText(decodeText(readHead("", -1, io.LimitReader(disk, sector)).head))
 }
 
 // Open returns the disk in a file that can be read only once.
