@@ -22,8 +22,8 @@ var examples = map[string][]string{
 		"glimpse image show debian-13 --json | jq -r .image.os_hash_value",
 	},
 	"image delete": {
-		"glimpse image delete debian-12",
-		"glimpse image list --tag old --ids | xargs -r glimpse image delete --dry-run",
+		"glimpse image delete debian-12 --dry-run    # shows the id and the owner",
+		"glimpse image list --owner \"$PROJECT\" --tag old --ids | xargs -r glimpse image delete",
 	},
 	"image link":        {"glimpse image link debian-13 --expires 10m"},
 	"image restore":     {"glimpse image restore debian-12"},

@@ -2,7 +2,9 @@ package main
 
 import (
 	"io"
+	"maps"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -189,5 +191,26 @@ func TestReportOfAdoptIsAlsoJSON(t *testing.T) {
 	captureStderr(t, func() { _, out, _ = runCommand("adopt", "--no-connect", "--json", "-o", "new.yaml", "glance-api.conf") })
 	if rows := decode[[]map[string]any](t, out); len(rows) == 0 || rows[0]["kind"] != "action" || rows[0]["section"] != "paste_deploy" {
 		t.Error(out)
+	}
+}
+
+// An admin's list also has the images of the customers.
+func TestNoExamplePassesOnImagesOfAllProjects(t *testing.T) {
+	pages, err := filepath.Glob("../../docs/*.md")
+	testkit.Must(t, err)
+	text := strings.Join(slices.Concat(slices.Collect(maps.Values(examples))...), "\n")
+	for _, page := range append(pages, "../../README.md") {
+		content, err := os.ReadFile(page)
+		testkit.Must(t, err)
+		text += "\n" + string(content)
+	}
+	passedOn := regexp.MustCompile(`image list [^\n|]*(--ids|-f value)[^\n|]*[|)]`).FindAllString(text, -1)
+	for _, list := range passedOn {
+		if !strings.Contains(list, "--owner ") && !strings.Contains(list, "--project ") {
+			t.Errorf("%q lacks --owner", list)
+		}
+	}
+	if len(passedOn) == 0 {
+		t.Error("the test has found no example")
 	}
 }

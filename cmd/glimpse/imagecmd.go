@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 
 	"glimpse/cmd/glimpse/client/imageapi"
@@ -24,7 +26,7 @@ type imageDelete struct {
 	loginFlags
 	quietFlag
 	Images []string `arg:"" name:"image" help:"Ids or names of the images. A hidden image needs its id."`
-	DryRun bool     `help:"Only print what would be deleted."`
+	DryRun bool     `help:"Only print the id, the name and the owner of each image that would be deleted."`
 }
 
 // Run finds all images before it deletes one, so that a deletion does not change the meaning of a later name.
@@ -33,24 +35,26 @@ func (c imageDelete) Run(ctx context.Context, out io.Writer) error {
 		out = io.Discard
 	}
 	return apiFlags{loginFlags: c.loginFlags, quietFlag: c.quietFlag}.withSession(ctx, func(ctx context.Context, s *imageapi.Session) error {
-		var ids []string
+		var found []imageapi.Record
 		var errs []error
 		for _, what := range c.Images {
-			id, err := s.FindForDeletion(ctx, what)
-			if err == nil && !slices.Contains(ids, id) {
-				ids = append(ids, id)
+			m, err := s.FindForDeletion(ctx, what)
+			isSame := func(other imageapi.Record) bool { return other.Text("id") == m.Text("id") }
+			if err == nil && !slices.ContainsFunc(found, isSame) {
+				found = append(found, m)
 			}
 			if err != nil && (ctx.Err() != nil || imageapi.CodeOf(err) == imageapi.Unreachable) {
 				return err
 			}
 			errs = append(errs, err)
 		}
-		for _, id := range ids {
+		for _, m := range found {
 			//mutate:false TestCommandsRemoveOnlyWhatTheirFlagsName
 			if c.DryRun {
-				fmt.Fprintln(out, "would delete", printable(id))
+				errs = append(errs, previewDeletion(out, m))
 				continue
 			}
+			id := m.Text("id")
 			err := s.DeleteImage(ctx, id)
 			if err == nil {
 				fmt.Fprintln(out, "deleted", printable(id))
@@ -62,6 +66,16 @@ func (c imageDelete) Run(ctx context.Context, out io.Writer) error {
 		}
 		return errors.Join(errs...)
 	})
+}
+
+// previewDeletion fails for a protected image, with the code that its deletion would have.
+func previewDeletion(out io.Writer, m imageapi.Record) error {
+	what := fmt.Sprintf("%s (name %q, owner %s)", m.Text("id"), m.Text("name"), cmp.Or(m.Text("owner"), "none"))
+	if m["protected"] == true {
+		return imageapi.Errorf(imageapi.NotAllowed, "image %s is protected, so it can't be deleted", what)
+	}
+	_, err := fmt.Fprintln(out, "would delete", printable(what))
+	return err
 }
 
 type imageRestore struct {
@@ -76,6 +90,9 @@ func (c imageRestore) Run(ctx context.Context, out io.Writer) error {
 			m, err := byIDOrName(ctx, db, what, true, db.RestoreImage)
 			if err == nil {
 				fmt.Fprintln(out, "restored", m.ID)
+				if m.Status == image.Deactivated {
+					fmt.Fprintln(os.Stderr, m.ID, "is deactivated, as before its deletion")
+				}
 				warnOfDeletedKeys(m)
 			}
 			errs = append(errs, err)

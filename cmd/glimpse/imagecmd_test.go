@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -11,6 +13,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -120,6 +123,7 @@ func checkImageCommands(s testService) {
 		}
 	}
 	s.user("image list -p limit=1", 2)
+	s.user("image list --owner=", 2, "--owner is empty")
 	s.user("image list", 0, debian, "2.9 KiB", "queued")
 	for _, line := range []string{"image list", "image list --json", "image show " + empty, "image show --json " + empty} {
 		if out := s.user(line, 0); strings.ContainsAny(out, "\x1b\u009b") {
@@ -138,10 +142,108 @@ func checkImageCommands(s testService) {
 		s.user(line, 2, arch, twin)
 	}
 	s.user("image delete secret", 2, secret)
-	s.user("image delete --dry-run "+twin, 0, "would delete "+twin)
+	guarded := s.create(imageapi.Record{"name": "guarded", "protected": true, "owner": "customer", "visibility": "public"})
+	preview := s.user("image delete --dry-run guarded "+twin, 4,
+		"would delete "+twin+` (name "Arch:1", owner `, guarded+` (name "guarded", owner customer) is protected`)
+	if strings.Contains(preview, guarded) {
+		t.Errorf("the dry run promises to delete a protected image: %s", preview)
+	}
 	s.user("image delete "+twin+" nothing "+secret+" "+twin, 3, "deleted "+twin, "deleted "+secret, "nothing")
 	s.user("image delete Arch:1", 0, "deleted "+arch)
 	s.user("image show "+arch, 3)
+	checkLimitedLists(s)
+}
+
+// checkLimitedLists compares each limited list with the start of the whole list. Many images have equal sizes and times.
+func checkLimitedLists(s testService) {
+	for i := range 12 {
+		s.push(fmt.Sprintf("--name n%d", i), 1+i%3)
+		s.create(imageapi.Record{"name": "without data"})
+	}
+	for _, flags := range []string{"--sort size", "--sort created", "--sort updated", "--sort size n1*", ""} {
+		all := strings.Fields(s.user("image list --ids "+flags, 0))
+		for _, n := range []int{1, 2, 5, 13, 15, len(all), 1000} {
+			got := strings.Fields(s.user(fmt.Sprintf("image list --ids %s --limit %d", flags, n), 0))
+			if want := all[:min(n, len(all))]; !slices.Equal(got, want) {
+				s.t.Errorf("%s --limit %d: got %s, want %s", flags, n, got, want)
+			}
+		}
+	}
+}
+
+func TestServiceSortsAndLimitsList(t *testing.T) {
+	s := startTestNode(t)
+	for size := range 5 {
+		s.push("", 1+size)
+	}
+	var queries []string
+	front := s.behind(func(_ http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Path == "/v2/images" {
+			queries = append(queries, r.URL.RawQuery)
+		}
+		return false
+	})
+	said := captureStderr(t, func() { front.user("image list --sort size --limit 2", 0, "5 B", "4 B") })
+	if fmt.Sprint(queries) != "[limit=3&sort_dir=desc&sort_key=size]" || !strings.Contains(said, "more exist") {
+		t.Errorf("the command has asked %s, and says %q", queries, said)
+	}
+}
+
+// behind returns the service behind a proxy. The proxy forwards a request unless answer returns true.
+func (s testService) behind(answer func(http.ResponseWriter, *http.Request) bool) testService {
+	target, err := url.Parse(s.url)
+	testkit.Must(s.t, err)
+	forward := httputil.NewSingleHostReverseProxy(target)
+	var oneAtATime sync.Mutex
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		oneAtATime.Lock()
+		isAnswered := answer(w, r)
+		oneAtATime.Unlock()
+		if !isAnswered {
+			forward.ServeHTTP(w, r)
+		}
+	}))
+	s.t.Cleanup(front.Close)
+	s.url = front.URL
+	return s
+}
+
+func TestDeactivatedImageIsRestoredAsDeactivated(t *testing.T) {
+	s := startTestNode(t, "api.delayed_delete=true", "api.scrub_time=1h", "registry.max_staleness=0s")
+	id := s.push("--name debian", 3)
+	session, err := imageapi.Open(t.Context(), imageapi.Login{Endpoint: s.url})
+	testkit.Must(t, err)
+	defer session.Close()
+	testkit.Must(t, session.DeactivateImage(t.Context(), id))
+	s.user("image delete debian", 0)
+	s.operator("service run scrubber", 0)
+	if said := captureStderr(t, func() { s.operator("image restore debian", 0, id) }); !strings.Contains(said, "deactivated") {
+		t.Errorf("the command says %q", said)
+	}
+	s.user("image list --status deactivated", 0, id)
+	testkit.Must(t, session.ReactivateImage(t.Context(), id))
+	s.user("pull -q debian -", 0, "xxx")
+}
+
+func TestDownloadForCopyIsNoUse(t *testing.T) {
+	s := startTestNode(t)
+	id := s.push("", 3)
+	session, err := imageapi.Open(t.Context(), imageapi.Login{Endpoint: s.url})
+	testkit.Must(t, err)
+	defer session.Close()
+	for i, isCopy := range []bool{true, false} {
+		session.ForCopies = isCopy
+		data, _, _, err := session.OpenFrom(t.Context(), s.url, id, 0, 3, testkit.WaitLimit)
+		testkit.Must(t, err)
+		_, err = io.Copy(io.Discard, data)
+		testkit.Must(t, errors.Join(err, data.Close()))
+		testkit.WaitUntil(t, "the history has the download", func() bool {
+			return strings.Count(s.operator("transfers --json --kind download --outcome complete", 0), id) == i+1
+		})
+		if usage := s.operator("usage --json", 0); strings.Contains(usage, `"last_download": null`) != isCopy {
+			t.Errorf("after a download with ForCopies = %t: %s", isCopy, usage)
+		}
+	}
 }
 
 func TestImagesAreListedShownAndDeleted(t *testing.T) {
@@ -282,4 +384,15 @@ func TestCommandsWithoutLoginUseOnlyAnOpenLocalNode(t *testing.T) {
 	if c, err := config.Load("", nil, nil); err != nil || c.Listen.API != defaultAPI {
 		t.Error(c.Listen.API, err)
 	}
+}
+
+func TestPullFailsForSnapshotOfVolumes(t *testing.T) {
+	s, dir := startTestNode(t), t.TempDir()
+	const mapping = `--disk-format raw -p block_device_mapping=[{"source_type":"snapshot"}]`
+	s.user("pull -q "+s.pushText(mapping, "")+" "+dir+"/disk", 3, imageapi.InVolumesText)
+	if files, err := os.ReadDir(dir); err != nil || len(files) > 0 {
+		t.Errorf("the command has left %v, %v", files, err)
+	}
+	s.user("pull -q "+s.pushText(mapping, "data")+" -", 0, "data")
+	s.user("pull -q "+s.pushText("--disk-format raw", "")+" -", 0)
 }

@@ -20,7 +20,7 @@ type imageList struct {
 	Visibility   *string           `enum:"public,private,shared,community,all" placeholder:"VISIBILITY" help:"public, private, shared, community or all (default: all except the community images of other projects)."`
 	Status       *string           `enum:"queued,saving,uploading,importing,active,deactivated,killed" placeholder:"STATUS" help:"Only images with this status, such as active or queued."`
 	DiskFormat   string            `placeholder:"FORMAT" help:"Only images with this disk format."`
-	Owner        string            `placeholder:"ID" help:"Only images of the project with this id."`
+	Owner        *string           `placeholder:"ID" help:"Only images of the project with this id. Without it, an admin gets the images of all projects."`
 	MemberStatus *string           `enum:"accepted,pending,rejected,all" placeholder:"STATUS" help:"Of the images shared with your project: accepted (the default), pending, rejected or all."`
 	Tag          []string          `sep:"none" help:"Only images with this tag. Repeat the flag for several tags."`
 	Property     map[string]string `short:"p" mapsep:"none" placeholder:"NAME=VALUE" help:"Only images with this property. Repeat the flag for several."`
@@ -41,22 +41,58 @@ func (c imageList) Run(ctx context.Context, out io.Writer) error {
 	}
 	api := apiFlags{loginFlags: c.loginFlags}
 	return api.withSession(ctx, func(ctx context.Context, s *imageapi.Session) error {
-		all, err := s.ListImages(ctx, query)
+		all, isAll, err := c.fetch(ctx, s, query)
 		if err != nil {
 			return err
 		}
-		all = c.selectByName(all)
-		slices.SortStableFunc(all, c.compare)
+		slices.SortFunc(all, func(a, b imageapi.Record) int {
+			return cmp.Or(c.compare(a, b), cmp.Compare(a.Text("id"), b.Text("id")))
+		})
 		list := all
 		if c.Limit > 0 && c.Limit < uint(len(all)) {
 			list = all[:c.Limit]
 		}
 		err = c.print(out, list)
-		if len(list) < len(all) {
+		if !isAll {
+			api.printStatus("these are the first %d images; more exist", len(list))
+		} else if len(list) < len(all) {
 			api.printStatus("these are the first %d of %d images", len(list), len(all))
 		}
 		return err
 	})
+}
+
+// serviceSortKeys lacks the name, whose order depends on the database of the service.
+var serviceSortKeys = map[string]string{"size": "size", "created": "created_at", "updated": "updated_at"}
+
+const (
+	// maxFirstPage is the largest page that services allow by default.
+	maxFirstPage = 1000
+	pageGrowth   = 8
+)
+
+// fetch returns the selected images in any order. Unless isAll is true, it omits some of those behind the limit.
+//
+// The service sorts only first pages, because only the order of the ids stays the same while further pages arrive.
+func (c imageList) fetch(
+	ctx context.Context, s *imageapi.Session, query url.Values,
+) (list []imageapi.Record, isAll bool, err error) {
+	key, n := serviceSortKeys[c.Sort], int(min(c.Limit, maxFirstPage))
+	for size := n + 1; key != "" && n > 0 && size <= maxFirstPage; size *= pageGrowth {
+		page, hasMore, err := s.ListFirstImages(ctx, query, key, size)
+		if err != nil {
+			return nil, false, err
+		}
+		if !slices.IsSortedFunc(page, c.compare) { // some databases put unknown sizes first
+			break
+		}
+		// The service may order equal images in another way, so the page must reach beyond those at the limit.
+		if list = c.selectByName(page); !hasMore || len(list) > n && c.compare(list[n-1], list[len(list)-1]) < 0 {
+			return list, !hasMore, nil
+		}
+	}
+	list, err = s.ListImages(ctx, query)
+	return c.selectByName(list), true, err
 }
 
 // listParameters have a meaning of their own in a list request, so they can't select a property.
@@ -64,6 +100,10 @@ var listParameters = []string{"limit", "marker", "sort", "sort_key", "sort_dir"}
 
 // query returns the filters that the service applies.
 func (c imageList) query() (url.Values, error) {
+	//mutate:false TestImagesAreListedShownAndDeleted
+	if c.Owner != nil && *c.Owner == "" { // an unset variable in a script must not select all projects
+		return nil, imageapi.Errorf(imageapi.Usage, "--owner is empty")
+	}
 	q := url.Values{"tag": c.Tag}
 	for name, value := range c.Property {
 		if slices.Contains(listParameters, name) {
@@ -72,7 +112,7 @@ func (c imageList) query() (url.Values, error) {
 		q.Set(name, value)
 	}
 	for name, value := range map[string]*string{
-		"visibility": c.Visibility, "status": c.Status, "member_status": c.MemberStatus, "disk_format": &c.DiskFormat, "owner": &c.Owner,
+		"visibility": c.Visibility, "status": c.Status, "member_status": c.MemberStatus, "disk_format": &c.DiskFormat, "owner": c.Owner,
 	} {
 		if value != nil && *value != "" {
 			q.Set(name, *value)
@@ -95,7 +135,6 @@ func (c imageList) selectByName(all []imageapi.Record) []imageapi.Record {
 	return slices.DeleteFunc(all, func(m imageapi.Record) bool { return !pattern.MatchString(m.Text("name")) })
 }
 
-// compare sorts here and not in the service, because only the order of the ids stays the same while pages arrive.
 func (c imageList) compare(a, b imageapi.Record) int {
 	newestFirst := cmp.Compare(b.Text("created_at"), a.Text("created_at"))
 	switch c.Sort {

@@ -145,7 +145,6 @@ func TestCommandsSayThatDataIsInVolumes(t *testing.T) {
 		clouds := " " + id + " --from " + from.url + " --to " + to.url
 		for _, line := range []string{
 			"replicate copy --dry-run" + clouds, "replicate copy" + clouds, "replicate compare" + clouds,
-			"pull -q --endpoint " + from.url + " " + id + " -",
 		} {
 			said := captureStderr(t, func() { from.check(strings.Fields(line), 0) })
 			if strings.Contains(said, imageapi.InVolumesText) != warns {

@@ -121,7 +121,7 @@ func (c pullCmd) Run(ctx context.Context, out io.Writer) error {
 			return imageapi.Errorf(imageapi.NotFound, "image %s is %s: it has no data", m.ID, m.Status)
 		}
 		if imageapi.IsInVolumes(*m.Size, m.Volumes) {
-			printWarning(m.ID + ": " + imageapi.InVolumesText)
+			return imageapi.Errorf(imageapi.NotFound, "%s: %s", m.ID, imageapi.InVolumesText)
 		}
 		//mutate:replace TestPullVerifiesHashOnRequest c.VerifyHash => false
 		p := pull.Config{Session: s, Image: m, VerifyHash: c.VerifyHash, Streams: c.Streams, MaxNodes: c.Nodes, StallTimeout: c.Stall, GiveUpTimeout: c.GiveUp}

@@ -98,14 +98,11 @@ func (s *Session) FindRecord(ctx context.Context, what string) (Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	id, err := Choose(what, asCandidates(list))
+	m, err := chooseRecord(what, list)
 	if CodeOf(err) == NotFound {
 		return nil, s.mentionOffers(ctx, what, err)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return list[slices.IndexFunc(list, func(m Record) bool { return m.Text("id") == id })], nil
+	return m, err
 }
 
 // mentionOffers adds community images and shares that were not accepted to the error for an unknown name. A name never
@@ -119,33 +116,42 @@ func (s *Session) mentionOffers(ctx context.Context, name string, notFound error
 	return fmt.Errorf("%w, except images that other projects offer; if you trust one, use its id:%s", notFound, lines)
 }
 
-// FindForDeletion returns the id of an image. It is stricter than FindImage, because a deletion is final. An id never
-// counts as a name, and a name must be exactly the same. A hidden image needs its id.
-func (s *Session) FindForDeletion(ctx context.Context, what string) (id string, err error) {
+// FindForDeletion is stricter than FindRecord, because a deletion is final. An id never counts as a name, and a name
+// must be exactly the same. A hidden image needs its id.
+func (s *Session) FindForDeletion(ctx context.Context, what string) (Record, error) {
 	//mutate:false cmd/glimpse.TestDeleteNeedsAnExactName
 	if IsID(what) {
-		m, err := s.ShowImage(ctx, what)
-		return m.ID, err
+		return s.ShowRecord(ctx, what)
 	}
-	listExact := func(query url.Values) ([]Candidate, error) {
+	listExact := func(query url.Values) ([]Record, error) {
 		list, err := s.listByName(ctx, what, query)
-		return slices.DeleteFunc(asCandidates(list), func(c Candidate) bool { return c.Name != what }), err
+		return slices.DeleteFunc(list, func(m Record) bool { return m.Text("name") != what }), err
 	}
 	visible, err := listExact(url.Values{})
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	if len(visible) == 0 {
 		hidden, err := listExact(url.Values{"os_hidden": {"true"}})
 		if err != nil {
-			return "", err
+			return nil, err
 		}
 		if len(hidden) > 0 {
-			//mutate:replace cmd/glimpse.TestImagesAreListedShownAndDeleted return "", Errorf => visible, _ = hidden, Errorf
-			return "", Errorf(Usage, "only hidden images have the name %q; to delete one, use its id:%s", what, describeCandidates(hidden))
+			//mutate:replace cmd/glimpse.TestImagesAreListedShownAndDeleted return nil, Errorf => visible, _ = hidden, Errorf
+			return nil, Errorf(Usage, "only hidden images have the name %q; to delete one, use its id:%s",
+				what, describeCandidates(asCandidates(hidden)))
 		}
 	}
-	return Choose(what, visible)
+	return chooseRecord(what, visible)
+}
+
+// chooseRecord is Choose for records.
+func chooseRecord(name string, list []Record) (Record, error) {
+	id, err := Choose(name, asCandidates(list))
+	if err != nil {
+		return nil, err
+	}
+	return list[slices.IndexFunc(list, func(m Record) bool { return m.Text("id") == id })], nil
 }
 
 func (s *Session) listByName(ctx context.Context, name string, query url.Values) ([]Record, error) {
