@@ -74,6 +74,7 @@ func TestCloud(t *testing.T) {
 	t.Run("before the data arrives", func(t *testing.T) { u.t = t; u.mount("--max-rate=256KiB"); u.useEarly() })
 	// These parts come last, because the nodes log warnings.
 	t.Run("with bad nodes", func(t *testing.T) { u.t = t; u.useBadNodes() })
+	t.Run("with images of a Glance", func(t *testing.T) { u.t = t; u.mount(); u.useAdoptedImages() })
 	t.Run("while the cloud changes", func(t *testing.T) {
 		u.t = t
 		u.mount("--max-rate=64KiB")
