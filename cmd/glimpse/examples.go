@@ -28,7 +28,8 @@ var examples = map[string][]string{
 	"image link":        {"glimpse image link debian-13 --expires 10m"},
 	"image restore":     {"glimpse image restore debian-12"},
 	"replicate compare": {"glimpse replicate compare --from prod --to edge"},
-	"replicate copy":    {"glimpse replicate copy --from prod --to edge 'debian-*' --dry-run"},
+	"replicate copy":    {"glimpse replicate copy --from prod --to edge 'debian-*' --visibility public --dry-run"},
+	"replicate sync":    {"glimpse replicate sync --from prod --to edge --visibility public --dry-run"},
 
 	"doctor": {"glimpse doctor", "glimpse doctor --nova-config /etc/nova/nova.conf    # on a hypervisor"},
 	"config": {"glimpse config --changed", "glimpse config stores"},

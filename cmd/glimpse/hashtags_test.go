@@ -4,10 +4,12 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
 	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/client/swap"
 	"glimpse/proxy/origin/origintest"
 )
 
@@ -29,11 +31,11 @@ func TestReplicateCopiesHashTagAfterTheData(t *testing.T) {
 		from.check([]string{"replicate", command, "--from", from.url, "--to", to.url}, 0)
 	}
 	for _, id := range []string{fresh, begun} {
-		if m := to.record(id); m["status"] != "active" || m["disk_format"] != "raw" || fmt.Sprint(m["tags"]) != "["+tag+"]" {
+		if m := to.record(id); m["status"] != "active" || m["disk_format"] != "raw" || !slices.Contains(swap.Tags(m), tag) {
 			t.Errorf("the copy is %v", m)
 		}
 	}
-	if m := to.record(late); m["status"] != "active" || fmt.Sprint(m["tags"]) != "[glimpse_expected_hash=unknown]" {
+	if m := to.record(late); m["status"] != "active" || !slices.Contains(swap.Tags(m), "glimpse_expected_hash=unknown") {
 		t.Errorf("the copy with a late tag is %v", m)
 	}
 }

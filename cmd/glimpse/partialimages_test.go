@@ -142,7 +142,7 @@ func TestCommandsSayThatDataIsInVolumes(t *testing.T) {
 		from.pushText(mapping, ""): true, from.pushText(mapping, "data"): false,
 		from.pushText("--disk-format raw", ""): false,
 	} {
-		clouds := " " + id + " --from " + from.url + " --to " + to.url
+		clouds := " " + id + " --from " + from.url + " --to " + to.url + " --allow-volume-snapshots"
 		for _, line := range []string{
 			"replicate copy --dry-run" + clouds, "replicate copy" + clouds, "replicate compare" + clouds,
 		} {

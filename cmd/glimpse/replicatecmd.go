@@ -2,24 +2,21 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
-	"sync"
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/replicate"
 
 	"github.com/dustin/go-humanize"
-	"github.com/schollz/progressbar/v3"
 )
 
 type replicateCmd struct {
 	Compare replicateCompare `cmd:"" help:"List the images that are missing or different in another cloud. Exit code 7 means that there are some."`
 	Copy    replicateCopy    `cmd:"" help:"Copy missing images to another cloud, and update different ones. Nothing is deleted there."`
+	Sync    replicateSync    `cmd:"" help:"Like copy, but also remove properties and tags, and delete copies whose original is gone."`
 }
 
 type replicateFlags struct {
@@ -30,9 +27,12 @@ type replicateFlags struct {
 	Images       []string `arg:"" optional:"" name:"image" help:"Ids or names of images. Names can contain * and ? (default: all images)."`
 	Tag          []string `sep:"none" help:"Select images with this tag. Repeat the flag for several tags."`
 	Visibility   string   `enum:"public,private,shared,community,all" default:"all" help:"Select images with this visibility: public, private, shared, community or all."`
-	Owner        string   `placeholder:"ID" help:"Select images of the project with this id."`
+	Owner        *string  `placeholder:"ID" help:"Select images of the project with this id."`
 	ToProject    string   `placeholder:"ID" help:"Id of the target's project that owns the copies (default: the project ids and members of the source; this requires admin rights)."`
 	ToVisibility string   `enum:"same,public,private,shared,community" default:"same" help:"Visibility of the copies: public, private, shared, community, or the same as in the source."`
+
+	LocalProperty        []string `sep:"none" placeholder:"NAME" help:"Never copy, compare or remove this property. The name can contain * and ?. Repeat the flag for several properties."`
+	AllowVolumeSnapshots bool     `help:"Accept snapshots of volumes, although their data stays in Cinder."`
 	quietFlag
 }
 
@@ -58,6 +58,12 @@ func openCloud(ctx context.Context, flag, cloud, region string) (*imageapi.Sessi
 
 // withComparison logs in to both clouds, compares the images and calls fn.
 func (f replicateFlags) withComparison(parent context.Context, c replicate.Config, fn func(context.Context, *replicate.Replicator, []replicate.Comparison) error) error {
+	owner := ""
+	if f.Owner != nil {
+		if owner = *f.Owner; owner == "" { // an unset variable of a script must not select all projects
+			return imageapi.Errorf(imageapi.Usage, "--owner must name a project")
+		}
+	}
 	return runInterruptible(parent, func(ctx context.Context) (err error) {
 		if c.From, err = openCloud(ctx, "--from", f.From, f.FromRegion); err != nil {
 			return err
@@ -78,14 +84,16 @@ func (f replicateFlags) withComparison(parent context.Context, c replicate.Confi
 		}
 		//mutate:replace TestReplicateCopiesOnlyWhatItsFlagsName Tags: f.Tag, =>
 		//mutate:replace TestReplicateCopiesOnlyWhatItsFlagsName Visibility: f.Visibility => Visibility: "all"
-		//mutate:replace TestReplicateCopiesOnlyWhatItsFlagsName , Owner: f.Owner =>
-		c.Selection = replicate.Selection{Images: f.Images, Tags: f.Tag, Visibility: f.Visibility, Owner: f.Owner}
+		//mutate:replace TestReplicateCopiesOnlyWhatItsFlagsName , Owner: owner =>
+		c.Selection = replicate.Selection{Images: f.Images, Tags: f.Tag, Visibility: f.Visibility, Owner: owner}
 		//mutate:delete TestReplicateCopiesOnlyWhatItsFlagsName
 		c.Owner = f.ToProject
 		//mutate:false TestReplicateCopiesOnlyWhatItsFlagsName
 		if f.ToVisibility != "same" {
 			c.Visibility = f.ToVisibility
 		}
+		c.LocalProperties, c.AcceptsVolumes = f.LocalProperty, f.AllowVolumeSnapshots
+		c.From.ForCopies, c.To.ForCopies = true, true
 		r := replicate.New(c)
 		list, withoutData, err := r.Compare(ctx)
 		if err != nil {
@@ -94,37 +102,46 @@ func (f replicateFlags) withComparison(parent context.Context, c replicate.Confi
 		if withoutData > 0 {
 			f.printStatus("%s without data ignored", pluralize(withoutData, "image"))
 		}
-		defer f.warnOfDependencies(list) // last, so that many other lines don't hide the warnings
+		defer f.printWarnings(list) // last, so that many other lines don't hide the warnings
 		return fn(ctx, r, list)
 	})
 }
 
-// warnOfDependencies says what the copies lack. With --quiet, a periodic job warns only until an image is copied.
-func (f replicateFlags) warnOfDependencies(list []replicate.Comparison) {
+// printWarnings says what the copies lack. With --quiet, a periodic job warns only until an image is copied.
+func (f replicateFlags) printWarnings(list []replicate.Comparison) {
 	for _, c := range list {
-		if f.Quiet && c.IsEqual() {
+		if f.Quiet && c.Work() == "" {
 			continue
 		}
-		for _, text := range c.Dependencies() {
-			printWarning(fmt.Sprintf("%s (%s): %s", c.Source.Text("id"), c.Source.Text("name"), text))
+		for _, text := range c.Warnings() {
+			printWarning(fmt.Sprintf("%s (%s): %s", c.ID(), c.Name(), text))
 		}
 	}
 }
 
-// differenceRow describes an image that differs in the target.
+// differenceRow describes an image and its copy.
 type differenceRow struct {
 	ID         string `json:"id"`
 	Name       string `json:"name"`
 	Size       int64  `json:"size"`
 	Difference string `json:"difference"`
+	CopyID     string `json:"copy_id,omitempty"`
+	Result     string `json:"result,omitempty"`
+	Error      string `json:"error,omitempty"`
 }
 
-// printDifferences prints the images that differ. It returns their number.
-func (f jsonFlag) printDifferences(out io.Writer, list []replicate.Comparison) (n int, err error) {
+func newDifferenceRow(c replicate.Comparison, difference string) differenceRow {
+	return differenceRow{ID: c.ID(), Name: c.Name(), Size: c.Size(), Difference: difference, CopyID: c.Copy.Text("id")}
+}
+
+// printDifferences prints the images for which describe returns a text. It returns their number.
+func (f jsonFlag) printDifferences(
+	out io.Writer, list []replicate.Comparison, describe func(replicate.Comparison) string,
+) (n int, err error) {
 	var rows []differenceRow
 	for _, c := range list {
-		if !c.IsEqual() {
-			rows = append(rows, differenceRow{c.Source.Text("id"), c.Source.Text("name"), c.Source.Size(), c.String()})
+		if text := describe(c); text != "" {
+			rows = append(rows, newDifferenceRow(c, text))
 		}
 	}
 	if f.JSON {
@@ -147,7 +164,7 @@ type replicateCompare struct {
 
 func (c replicateCompare) Run(ctx context.Context, out io.Writer) error {
 	return c.withComparison(ctx, replicate.Config{}, func(_ context.Context, _ *replicate.Replicator, list []replicate.Comparison) error {
-		n, err := c.printDifferences(out, list)
+		n, err := c.printDifferences(out, list, replicate.Comparison.Difference)
 		if err != nil {
 			return err
 		}
@@ -163,32 +180,40 @@ func (c replicateCompare) Run(ctx context.Context, out io.Writer) error {
 type replicateCopy struct {
 	replicateFlags
 	jsonFlag
-	DryRun   bool          `help:"Only list what would be copied."`
+	DryRun   bool          `help:"Only list what would be done."`
 	NewIDs   bool          `name:"new-ids" help:"Use a new id for an image if the target refuses its id. This happens if the image was deleted there."`
 	Store    string        `placeholder:"NAME" help:"Target store (default: the default store of the target)."`
-	Parallel int           `default:"4" help:"Number of images to copy at the same time."`
+	Parallel int           `default:"4" help:"Number of images to upload at the same time."`
 	Stall    time.Duration `default:"1m" help:"Repeat a transfer if no data moves for this time."`
 }
 
-func (c replicateCopy) Run(ctx context.Context, out io.Writer) error {
+func (c replicateCopy) Run(ctx context.Context, out io.Writer) error { return c.run(ctx, out, false) }
+
+type replicateSync struct{ replicateCopy }
+
+func (c replicateSync) Run(ctx context.Context, out io.Writer) error { return c.run(ctx, out, true) }
+
+func (c replicateCopy) run(ctx context.Context, out io.Writer, syncs bool) error {
 	if c.Parallel <= 0 || c.Stall <= 0 {
 		return imageapi.Errorf(imageapi.Usage, "--parallel and --stall must be more than 0")
 	}
-	if c.JSON && !c.DryRun {
-		return imageapi.Errorf(imageapi.Usage, "--json needs --dry-run, because a copy prints no table")
-	}
-	p := copyPrinter{quietFlag: c.quietFlag, out: out}
+	p := copyPrinter{quietFlag: c.quietFlag, jsonFlag: c.jsonFlag, out: out, syncs: syncs}
 	//mutate:replace TestReplicateCopiesOnlyWhatItsFlagsName c.NewIDs, => true,
 	config := replicate.Config{NewIDs: c.NewIDs, Store: c.Store, Parallel: c.Parallel, StallTimeout: c.Stall, Progress: p.addBytes}
-	config.Warn = p.printNote
+	config.Syncs, config.Warn = syncs, p.printNote
 	return c.withComparison(ctx, config, func(ctx context.Context, r *replicate.Replicator, list []replicate.Comparison) error {
 		//mutate:false TestReplicateCopiesOnlyWhatItsFlagsName
 		if c.DryRun {
-			n, err := c.printDifferences(out, list)
+			n, err := c.printDifferences(out, list, replicate.Comparison.Work)
 			if err != nil {
 				return err
 			}
-			c.printStatus("%d of %s would be copied or changed, %s of data", n, pluralize(len(list), "image"), humanize.IBytes(uint64(missingBytes(list))))
+			verbs := "copied or changed"
+			if syncs {
+				verbs = "copied, changed or deleted"
+			}
+			c.printStatus("%d of %s would be %s, %s of data", n, pluralize(len(list), "image"), verbs,
+				humanize.IBytes(uint64(missingBytes(list))))
 			return nil
 		}
 		return p.run(ctx, r, list)
@@ -198,82 +223,8 @@ func (c replicateCopy) Run(ctx context.Context, out io.Writer) error {
 func missingBytes(list []replicate.Comparison) (n int64) {
 	for _, c := range list {
 		if c.NeedsData() {
-			n += c.Source.Size()
+			n += c.Size()
 		}
 	}
 	return n
-}
-
-// copyPrinter prints the results of a copy while the progress bar is visible.
-type copyPrinter struct {
-	quietFlag
-	out io.Writer
-
-	mu                                 sync.Mutex // protects the fields below, and the terminal
-	bar                                *progressbar.ProgressBar
-	copied, changed, unchanged, failed int
-}
-
-func (p *copyPrinter) addBytes(n int64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	_ = p.bar.Add64(n)
-}
-
-func (p *copyPrinter) printNote(text string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	_ = p.bar.Clear()
-	p.printStatus("%s", text)
-}
-
-func (p *copyPrinter) run(ctx context.Context, r *replicate.Replicator, list []replicate.Comparison) error {
-	p.bar = p.progressBar(missingBytes(list), "copying")
-	start := time.Now()
-	err := r.Copy(ctx, list, func(c replicate.Comparison, err error) { p.printResult(c, r.IDInTarget(c.Source.Text("id")), err) })
-	_ = p.bar.Finish()
-	p.printStatus("%d copied, %d changed, %d unchanged, %d failed in %s", p.copied, p.changed, p.unchanged, p.failed, time.Since(start).Round(10*time.Millisecond))
-	if left := len(list) - p.copied - p.changed - p.unchanged; left > 0 {
-		advice := "run the same command again to continue"
-		if p.failed > 0 { // it would fail again for some reasons
-			advice = "see the reasons above, then " + advice
-		}
-		text := fmt.Sprintf("%d of %s not copied; %s", left, pluralize(len(list), "image"), advice)
-		if err != nil && !errors.Is(err, context.Canceled) {
-			return fmt.Errorf("%s: %w", text, err)
-		}
-		return imageapi.Errorf(imageapi.Failed, "%s", text)
-	}
-	return nil
-}
-
-// printResult prints a line for an image. id is the id of the copy.
-func (p *copyPrinter) printResult(c replicate.Comparison, id string, err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	source := c.Source.Text("id")
-	text := printable(fmt.Sprintf("%s (%s): ", source, c.Source.Text("name")))
-	switch {
-	case err != nil:
-		p.failed++
-		_ = p.bar.Clear()
-		fmt.Fprintln(os.Stderr, text+printable(err.Error()))
-		return
-	case c.IsEqual():
-		p.unchanged++
-		return
-	case c.NeedsData():
-		p.copied++
-		text += "copied, " + humanize.IBytes(uint64(c.Source.Size()))
-		if id != source {
-			text += ", as " + id
-		}
-	default:
-		p.changed++
-		text += "changed " + printable(c.String())
-	}
-	if !p.Quiet {
-		_ = p.bar.Clear()
-		fmt.Fprintln(p.out, text)
-	}
 }

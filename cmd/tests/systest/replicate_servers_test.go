@@ -24,6 +24,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/replicate"
+	"glimpse/cmd/glimpse/client/swap"
 )
 
 // createFrom creates an image with these attributes. It uploads the file unless its name is "".
@@ -66,12 +67,19 @@ func (r replication) checkCopy(id, file string) {
 		delete(copied, name)
 	}
 	for _, m := range []map[string]any{source, copied} { // Glance returns tags in any order
-		slices.SortFunc(m["tags"].([]any), func(a, b any) int { return strings.Compare(a.(string), b.(string)) })
+		m["tags"] = listUserTags(m)
 	}
 	if !reflect.DeepEqual(source, copied) {
 		r.t.Errorf("the copy differs: %v\nsource: %v", copied, source)
 	}
 	r.to.checkDownload(id, file)
+}
+
+// listUserTags returns the sorted tags of an image without the mark of a copy.
+func listUserTags(m imageapi.Record) []string {
+	return slices.DeleteFunc(append([]string{}, slices.Sorted(slices.Values(swap.Tags(m)))...), func(tag string) bool {
+		return strings.HasPrefix(tag, "glimpse_copy_")
+	})
 }
 
 func TestReplicateBetweenGlanceAndGlimpse(t *testing.T) {
@@ -94,6 +102,7 @@ func TestReplicateBetweenGlanceAndGlimpse(t *testing.T) {
 			r.t, r.from.t, r.to.t, r.commandRunner.t = t, t, t, t
 			r.copyAllKinds(small)
 			r.continueCopy(large)
+			r.keepInStep()
 		})
 	}
 	t.Run("wrong data", func(t *testing.T) {
@@ -171,7 +180,7 @@ func (r replication) copyAllKinds(file string) {
 		t.Errorf("%s", out)
 	}
 	r.replicate(0, "copy")
-	if m := r.to.show(shared); m["name"] != "renamed" || m["local"] != "x" || fmt.Sprint(m["tags"]) != "[new old]" && fmt.Sprint(m["tags"]) != "[old new]" {
+	if m := r.to.show(shared); m["name"] != "renamed" || m["local"] != "x" || fmt.Sprint(listUserTags(m)) != "[new old]" {
 		t.Errorf("%v", m)
 	}
 
@@ -248,6 +257,6 @@ func (r replication) copyImage(ctx context.Context, source, id string) (err erro
 	list, _, err := replicator.Compare(ctx)
 	testkit.Must(r.t, err)
 	var failed error
-	err = replicator.Copy(ctx, list, func(_ replicate.Comparison, err error) { failed = err })
+	err = replicator.Copy(ctx, list, func(_ replicate.Comparison, _ string, err error) { failed = err })
 	return errors.Join(err, failed)
 }

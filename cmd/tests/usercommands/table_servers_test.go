@@ -85,6 +85,18 @@ var table = []group{
 		{line: `glimpse image delete back
 			glimpse replicate copy back --from other --to tested --to-project $PROJECT --new-ids --store spare
 			echo back | holds disk.raw stores:spare`},
+		{line: `glimpse push disk.raw --name gone --tag step -p owner=p -p billing=7 --os-cloud other
+			set -- --from other --to tested --to-project $PROJECT
+			glimpse replicate copy "$@" --tag step --local-property billing --allow-volume-snapshots
+			glimpse replicate compare "$@" --tag step --local-property billing --allow-volume-snapshots
+			glimpse replicate sync "$@" --tag step --local-property billing --allow-volume-snapshots --json | has unchanged
+			glimpse replicate sync "$@" --tag step --to-visibility private --new-ids --store spare --parallel 1 --stall 5m
+			echo gone | holds disk.raw visibility:private billing:7
+			glimpse image delete gone --os-cloud other
+			glimpse replicate sync --from other --to tested --to-project $PROJECT --tag step --dry-run --quiet | has deleted
+			glimpse replicate sync "$@" --visibility shared --owner p | has deleted
+			fails 3 glimpse image show gone
+			fails 2 glimpse replicate sync --from tested --from-region $REGION --to tested --to-region none | has 'no region'`},
 	}},
 	{"pull", []row{
 		{line: `glimpse pull raw out --streams 2 --nodes 1 --zone z --stall 5m --give-up 5m --quiet` + login + `

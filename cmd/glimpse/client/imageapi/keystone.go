@@ -34,7 +34,7 @@ func (s *Session) authenticate(ctx context.Context, a access, secure *tls.Config
 		return nil, keystoneError(err)
 	}
 	s.token, s.ProjectID = p.Token(), projectOf(p.GetAuthResult())
-	s.passcode = auth.Passcode != ""
+	s.passcode, s.hasAdminRole = auth.Passcode != "", hasAdminRole(p.GetAuthResult())
 	if auth.AllowReauth {
 		s.renew = func(ctx context.Context, old string) (string, error) {
 			err := p.Reauthenticate(ctx, old)

@@ -86,6 +86,9 @@ func (s *Session) listPages(ctx context.Context, q url.Values) (list []Record, e
 	}
 }
 
+// Removed is the value with which UpdateImage removes a property.
+type Removed struct{}
+
 // UpdateImage sets attributes of an image. current is the record of the image.
 func (s *Session) UpdateImage(ctx context.Context, current, attributes Record) error {
 	type operation struct {
@@ -98,6 +101,9 @@ func (s *Session) UpdateImage(ctx context.Context, current, attributes Record) e
 		op := "add"
 		if _, exists := current[name]; exists {
 			op = "replace"
+		}
+		if _, ok := v.(Removed); ok {
+			op, v = "remove", nil
 		}
 		patch = append(patch, operation{op, "/" + strings.NewReplacer("~", "~0", "/", "~1").Replace(name), v})
 	}

@@ -50,6 +50,8 @@ type Session struct {
 	obstacle error // see NodeObstacle
 
 	slowNodes sync.Map // has the addresses for which isSlow is true
+
+	hasAdminRole bool // of the token; false if Keystone was not asked
 }
 
 // newHTTPClient returns a client without HTTP/2. HTTP/2 uses a single connection, which would limit the rate of a transfer.

@@ -1,71 +1,177 @@
 package replicate
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/cmd/glimpse/client/pull"
-	"glimpse/cmd/glimpse/client/push"
+	"glimpse/cmd/glimpse/client/swap"
 	"glimpse/registry/ask"
-	"glimpse/registry/image"
-	"glimpse/registry/pause"
 )
 
-const (
-	maxAttempts     = 4
-	firstRetryDelay = time.Second // doubles after each attempt
-	giveUpTimeout   = 2 * time.Minute
-
-	// maxUnreachable is the number of images in a row without an answer of a cloud, after which the others are not tried.
-	maxUnreachable = 10
-)
+// maxUnreachable is the number of images in a row without an answer of a cloud, after which the others are not tried.
+const maxUnreachable = 10
 
 // errUnreachable is the cause if Copy ends early.
 var errUnreachable = imageapi.Errorf(imageapi.Unreachable, "stopped, because many images in a row failed without an answer")
 
-// Copy copies several images at the same time. The error is nil if it has tried all. report is called concurrently.
-func (r *Replicator) Copy(ctx context.Context, list []Comparison, report func(Comparison, error)) error {
+// task is the work on one image.
+type task struct {
+	Comparison
+	turn      turn
+	isLinked  bool            // another image boots with it
+	created   imageapi.Record // the new copy
+	followers []*task         // copies that leave a name to this one
+	awaited   atomic.Int64    // the number of running tasks that have this one as a follower
+	isPutOff  bool            // its successor was missing
+}
+
+func (t *task) copyID() string { return cmp.Or(t.Copy.Text("id"), t.created.Text("id")) }
+
+// Copy does the work of all comparisons, and notes a wrong order of the new copies in the list. The error is nil if it
+// has tried all images. report is called concurrently, with the id of the copy or "".
+func (r *Replicator) Copy(ctx context.Context, list []Comparison, report func(c Comparison, id string, err error)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	linked := map[string]bool{}
+	ask.All(list, parallelRequests, func(c Comparison) (any, error) {
+		return nil, r.withdraw(ctx, c) // after a failure, the task of the image tries again, and reports
+	})
+	var unreachable atomic.Int64
+	var run func(t *task) (any, error)
+	run = func(t *task) (any, error) {
+		err := r.do(ctx, t)
+		if err != nil && ctx.Err() != nil {
+			return nil, err // interrupted: this is no failure of the image
+		}
+		if errors.Is(err, errNoSuccessor) && !t.isPutOff {
+			t.isPutOff = true
+			return nil, err
+		}
+		if t.isPutOff = false; err != nil {
+			r.markFailed(t.ID())
+		}
+		report(t.Comparison, t.copyID(), err)
+		if imageapi.CodeOf(err) != imageapi.Unreachable {
+			unreachable.Store(0)
+		} else if unreachable.Add(1) >= maxUnreachable {
+			cancel(errUnreachable)
+		}
+		for _, f := range t.followers { // at once, so that two images have the name only for a moment
+			if f.awaited.Add(-1) == 0 {
+				_, _ = run(f)
+			}
+		}
+		return nil, err
+	}
+	// The requests for the records of further images overlap with the uploads.
+	workers := cap(r.uploads) + parallelRequests
+	tasks, first := r.planTasks(list)
+	ask.All(keep(first, func(t *task) bool { return t.isLinked }), workers, run)
+	ask.All(keep(first, func(t *task) bool { return !t.isLinked }), workers, run)
+	ask.All(keep(tasks, func(t *task) bool { return t.isPutOff }), workers, run)
+
+	now := slices.Clone(list)
+	for i, t := range tasks {
+		if t.created != nil {
+			now[i].Copy = t.created
+		}
+	}
+	r.findWrongOrder(now)
+	for i := range list {
+		list[i].wrongOrder = now[i].wrongOrder
+	}
+	return context.Cause(ctx)
+}
+
+// planTasks returns a task for each comparison, and the tasks that follow no other one, in the order of their start.
+func (r *Replicator) planTasks(list []Comparison) (tasks, first []*task) {
+	linked, entering, leaving := map[string]bool{}, map[group][]*task{}, map[*task]group{}
 	for _, c := range list {
+		t := &task{Comparison: c}
+		tasks = append(tasks, t)
 		for _, link := range links {
 			linked[c.Source.Text(link)] = true
 		}
+		leaves, enters := r.findMoves(c)
+		if len(leaves) > 0 {
+			leaving[t] = leaves[0]
+		} else if len(enters) > 0 && enters[0].name != "" {
+			entering[enters[0]] = append(entering[enters[0]], t)
+		}
 	}
-	isLinked := func(c Comparison) bool { return linked[c.Source.Text("id")] }
-	first := slices.DeleteFunc(slices.Clone(list), func(c Comparison) bool { return !isLinked(c) })
-	others := slices.DeleteFunc(slices.Clone(list), isLinked)
-	var unreachable atomic.Int64
-	for _, part := range [][]Comparison{first, others} {
-		ask.All(part, max(r.Parallel, 1), func(c Comparison) (any, error) {
-			err := ctx.Err()
-			if err == nil {
-				err = retry(ctx, func() error { return r.copyOnce(ctx, c) })
-			}
-			if err != nil && ctx.Err() != nil {
-				return nil, err // interrupted: this is no failure of the image
-			}
-			if err != nil {
-				r.markFailed(c.Source.Text("id"))
-			}
-			report(c, err)
-			if imageapi.CodeOf(err) != imageapi.Unreachable {
-				unreachable.Store(0)
-			} else if unreachable.Add(1) >= maxUnreachable {
-				cancel(errUnreachable)
-			}
-			return nil, err
-		})
+	for _, t := range tasks {
+		t.isLinked = linked[t.ID()]
+		for _, successor := range entering[leaving[t]] {
+			successor.followers = append(successor.followers, t)
+			t.awaited.Add(1)
+		}
 	}
-	return context.Cause(ctx)
+	first = keep(tasks, func(t *task) bool { return t.awaited.Load() == 0 })
+	rank := func(t *task) int { return slices.Index([]bool{t.isLinked, !t.NeedsData(), true}, true) }
+	slices.SortFunc(first, func(a, b *task) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), swap.Compare(a.record(), b.record()))
+	})
+	r.planTurns(append(keep(tasks, func(t *task) bool { return t.awaited.Load() > 0 }), first...))
+	return tasks, first
+}
+
+// do does all missing steps for an image.
+func (r *Replicator) do(ctx context.Context, t *task) (err error) {
+	c := t.Comparison
+	switch {
+	case c.Copy == nil && t.created == nil:
+		if t.created, c.isNew, err = r.createInTurn(ctx, t); err != nil {
+			return err
+		}
+	case c.Work() == "":
+		return r.renewMark(ctx, c)
+	case c.Source == nil:
+		return retry(ctx, func() error { return r.removeOrphan(ctx, c) })
+	}
+	return retry(ctx, func() (err error) {
+		if c.Copy = t.created; !c.isNew {
+			if c.Copy, err = r.To.ShowRecord(ctx, t.copyID()); err != nil {
+				return err
+			}
+		}
+		if err = r.completeCopy(ctx, c); imageapi.CodeOf(err) == imageapi.Unreachable {
+			r.from.nodes.forget()
+			r.to.nodes.forget()
+		}
+		c.isNew = false
+		return err
+	})
+}
+
+// completeCopy makes an existing record in the target a copy of the original.
+func (r *Replicator) completeCopy(ctx context.Context, c Comparison) (err error) {
+	obstacle := r.checkCopyable(c)
+	if obstacle != nil && (!c.inVolumes || r.isForeign(c) || !swap.HasData(c.Copy)) {
+		return obstacle // else the existing record stays in step, although the image fails
+	}
+	if r.isForeign(c) {
+		if c.Copy, err = r.takeOver(ctx, c.Source, c.Copy); err != nil {
+			return err
+		}
+	}
+	if !swap.HasData(c.Copy) {
+		if c.Copy, err = r.fillCopy(ctx, c.Source, c.Copy); err != nil {
+			return err
+		}
+	}
+	//mutate:replace cmd/tests/systest.TestReplicateBetweenGlanceAndGlimpse !isCopyOfData(c.Source, c.Copy) => false
+	if !isCopyOfData(c.Source, c.Copy) {
+		return otherDataError(c.Copy)
+	}
+	return cmp.Or(r.updateCopy(ctx, c), obstacle)
+}
+
+func otherDataError(copied imageapi.Record) error {
+	return imageapi.Errorf(imageapi.WrongData,
+		"image %s in the target has other data; delete it there, and copy the image again with --new-ids", copied.Text("id"))
 }
 
 func (r *Replicator) markFailed(id string) {
@@ -74,231 +180,17 @@ func (r *Replicator) markFailed(id string) {
 	r.failed[id] = true
 }
 
-// retry repeats do after failures that may be temporary.
-func retry(ctx context.Context, do func() error) error {
-	for attempt := 0; ; attempt++ {
-		err := do()
-		temporary := imageapi.CodeOf(err) == imageapi.Unreachable || errors.Is(err, push.ErrTokenExpired)
-		if !temporary || attempt == maxAttempts-1 || pause.For(ctx, firstRetryDelay<<attempt) != nil {
-			return err
-		}
+// checkCopyable returns an error if no server could boot from the copy.
+func (r *Replicator) checkCopyable(c Comparison) error {
+	if c.inVolumes {
+		return imageapi.Errorf(imageapi.Failed, "%s; --allow-volume-snapshots copies only the record", imageapi.InVolumesText)
 	}
-}
-
-// copyOnce does all missing steps for an image.
-func (r *Replicator) copyOnce(ctx context.Context, c Comparison) error {
-	if c.IsEqual() {
-		return nil
-	}
-	if link := r.findFailedLink(c.Source); link != "" {
-		return imageapi.Errorf(imageapi.Failed, "%s %s was not copied", link, c.Source.Text(link))
-	}
-	copied, err := r.loadOrCreate(ctx, c)
-	if err != nil {
-		return err
-	}
-	id := copied.Text("id")
-	if copied.Text("status") == "queued" {
-		if err := r.prepareUpload(ctx, c.Source, copied); err != nil {
-			return err
-		}
-		uploadErr := r.copyData(ctx, c.Source, id)
-		if uploadErr != nil && !imageapi.IsConflict(uploadErr) {
-			return uploadErr
-		}
-		if copied, err = r.To.ShowRecord(ctx, id); err != nil {
-			return err
-		}
-		if uploadErr != nil && copied.Text("status") == "queued" { // else another command copies the same image
-			return uploadErr
-		}
-	}
-	if !hasData(copied) {
-		return imageapi.Errorf(imageapi.Unreachable, "image %s in the target is %s: another upload is running, or has just ended", id, copied.Text("status"))
-	}
-	//mutate:replace cmd/tests/systest.TestReplicateBetweenGlanceAndGlimpse !hasSameData(c.Source, copied) => false
-	if !hasSameData(c.Source, copied) {
-		return imageapi.Errorf(imageapi.WrongData, "image %s in the target has other data; delete it there, and copy the image again with --new-ids", id)
-	}
-	return r.updateCopy(ctx, c.Source, copied)
-}
-
-// prepareUpload corrects the record of a copy that an earlier run has left without data. The source may have been converted
-// since then. And the command of 0.4.0 copied all tags, also the one that makes the target expect a hash.
-func (r *Replicator) prepareUpload(ctx context.Context, source, copied imageapi.Record) error {
-	if copied[image.ExpectedHashProperty] != nil && slices.ContainsFunc(listTags(source), image.IsHashTag) {
-		if err := r.To.RemoveExpectedHash(ctx, copied.Text("id")); err != nil {
-			return err
-		}
-	}
-	format := source.Text("disk_format")
-	if format == "" || format == copied.Text("disk_format") {
-		return nil
-	}
-	return r.To.UpdateImage(ctx, copied, imageapi.Record{"disk_format": format})
-}
-
-// findFailedLink returns the name of the link to an image that was not copied, or "".
-func (r *Replicator) findFailedLink(source imageapi.Record) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, link := range links {
-		if r.failed[source.Text(link)] {
-			return link
-		}
-	}
-	return ""
-}
-
-// loadOrCreate returns the copy of an image. If there is none, it creates an image without data.
-func (r *Replicator) loadOrCreate(ctx context.Context, c Comparison) (imageapi.Record, error) {
-	if c.ID != "" {
-		return r.To.ShowRecord(ctx, c.ID)
-	}
-	attributes := r.wantedAttributes(c.Source)
-	// Both are set when the data is complete and correct.
-	//mutate:replace cmd/tests/systest.TestReplicateBetweenGlanceAndGlimpse "private" => attributes["visibility"]
-	attributes["visibility"] = "private"
-	delete(attributes, "protected")
-	// Such a tag names the file that the source has received, and the data may be the unpacked or converted disk. So the tag
-	// follows after the data, when the target compares nothing with it.
-	if tags := listTags(attributes); len(tags) > 0 {
-		//mutate:delete cmd/glimpse.TestReplicateCopiesHashTagAfterTheData
-		attributes["tags"] = slices.DeleteFunc(tags, image.IsHashTag)
-	}
-	source := c.Source.Text("id")
-	for _, id := range possibleIDs(source) {
-		attributes["id"] = id
-		_, err := r.To.CreateImage(ctx, attributes)
-		if imageapi.CodeOf(err) == imageapi.NotAllowed && r.Owner == "" && attributes["owner"] != nil {
-			return nil, fmt.Errorf("%w; --to-project sets another owner", err)
-		}
-		if err != nil && !imageapi.IsConflict(err) {
-			return nil, err
-		}
-		copied, showErr := r.To.ShowRecord(ctx, id) // after a conflict, this finds the image of a lost response
-		if showErr == nil {
-			r.setIDInTarget(source, id)
-			return copied, nil
-		}
-		if err == nil || imageapi.CodeOf(showErr) != imageapi.NotFound {
-			return nil, showErr
-		}
-		if !r.NewIDs {
-			return nil, imageapi.Errorf(imageapi.Failed, "the target refuses the id: an image with this id was deleted there, or belongs to another project; --new-ids copies the image with a new id")
-		}
-	}
-	return nil, imageapi.Errorf(imageapi.Failed, "the target refuses the id and %d new ids: the copies were deleted there", maxNewIDs)
-}
-
-// errUploadEnded ends the download when the upload no longer reads.
-var errUploadEnded = errors.New("the upload has ended")
-
-// copyData sends the data of an image to the target. The download continues after failures of the source. If the hash is
-// wrong, the upload breaks off before its end, so that the target discards the data.
-func (r *Replicator) copyData(ctx context.Context, source imageapi.Record, id string) error {
-	up := push.Config{Session: r.To, Store: r.Store, StallTimeout: r.StallTimeout, Progress: r.Progress, Warn: r.Warn}
-	up.Attributes = map[string]any{"disk_format": source["disk_format"]} // shows whether the target has converted the data
-	var err error
-	if up.Nodes, err = r.To.ListNodes(ctx, ""); err != nil {
-		return err
-	}
-	if source.Size() == 0 {
-		up.File = bytes.NewReader(nil)
-		_, _, err = up.UploadTo(ctx, id)
-		return err
-	}
-	down, err := r.prepareDownload(ctx, source)
-	if err != nil {
-		return err
-	}
-	downCtx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	data, w := io.Pipe()
-	up.Stream = data
-	ended := make(chan error, 1)
-	go func() {
-		_, err := down.DownloadToWriter(downCtx, w)
-		w.CloseWithError(err)
-		ended <- err
-	}()
-	_, _, err = up.UploadTo(ctx, id)
-	data.CloseWithError(errUploadEnded)
-	cancel(errUploadEnded)
-	if downErr := <-ended; downErr != nil && !errors.Is(downErr, errUploadEnded) {
-		return downErr // the upload failed for the same reason
-	}
-	return err
-}
-
-// prepareDownload returns the configuration for a download from the nearest nodes of the source.
-func (r *Replicator) prepareDownload(ctx context.Context, source imageapi.Record) (pull.Config, error) {
-	id := source.Text("id")
-	c := pull.Config{VerifyHash: true, Session: r.From, Streams: 1, MaxNodes: 1, StallTimeout: r.StallTimeout, GiveUpTimeout: giveUpTimeout, Progress: func(int64) {}}
-	var err error
-	if c.Image, err = r.From.ShowImage(ctx, id); err != nil {
-		return c, err
-	}
-	if c.Image.Size == nil {
-		return c, imageapi.Errorf(imageapi.NotFound, "image %s has lost its data", id)
-	}
-	if *c.Image.Size != source.Size() { // converted since the comparison; the copy has the format of the former file
-		f := currentFile(source)
-		algo, hash := f.SplitHash()
-		c.Image.Size, c.Image.Checksum, c.Image.HashAlgo, c.Image.HashValue = &f.Size, &f.Checksum, &algo, &hash
-	}
-	if c.Nodes, err = r.From.ListNodes(ctx, ""); err != nil {
-		return c, err
-	}
-	// Without a manifest, only the hash of the image is compared.
-	if c.Manifest, err = r.From.FetchManifest(ctx, id, *c.Image.Size); imageapi.CodeOf(err) == imageapi.NotAllowed {
-		return c, err
-	}
-	return c, nil
-}
-
-// updateCopy changes attributes, members and status of a copy with correct data.
-func (r *Replicator) updateCopy(ctx context.Context, source, copied imageapi.Record) error {
-	c, err := r.compare(ctx, source, copied)
-	if err != nil {
-		return err
-	}
-	//mutate:false cmd/glimpse.TestReplicateCopiesOnlyWhatItsFlagsName
-	if c.Deactivate { // before other projects can see the image
-		if err := r.To.DeactivateImage(ctx, c.ID); err != nil {
-			return err
-		}
-	}
-	if len(c.Changes) > 0 {
-		if err := r.To.UpdateImage(ctx, copied, c.Changes); err != nil {
-			if _, found := c.Changes["visibility"]; found && imageapi.CodeOf(err) == imageapi.NotAllowed {
-				err = fmt.Errorf("%w; --to-visibility sets another visibility", err)
-			}
-			return fmt.Errorf("can't change %s: %w", c, err)
-		}
-	}
-	if c.Reactivate { // after the changes, which may hide the image from other projects
-		if err := r.To.ReactivateImage(ctx, c.ID); err != nil {
-			return err
-		}
-	}
-	for _, m := range c.Members {
-		if err := r.addMember(ctx, c.ID, m); err != nil {
-			return err
+		if id := c.Source.Text(link); r.failed[id] {
+			return imageapi.Errorf(imageapi.Failed, "%s %s was not copied", link, id)
 		}
 	}
 	return nil
-}
-
-// addMember shares a copy with a project. Without admin rights, the member must accept it.
-func (r *Replicator) addMember(ctx context.Context, id string, m imageapi.Member) error {
-	err := r.To.AddMember(ctx, id, m.Project)
-	if err != nil && !imageapi.IsConflict(err) || m.Status == "pending" {
-		return err
-	}
-	err = r.To.SetMemberStatus(ctx, id, m)
-	if imageapi.CodeOf(err) == imageapi.NotAllowed {
-		return nil
-	}
-	return err
 }

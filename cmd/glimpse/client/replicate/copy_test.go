@@ -16,12 +16,11 @@ func TestStateInTargetDecidesAfterUpload(t *testing.T) {
 		states []string // in the records that the target then sends
 		want   imageapi.Code
 	}{
-		"another command copies the same image": {http.StatusConflict, []string{"active", "active"}, 0},
-		"a node knows only an older record":     {http.StatusNoContent, []string{"active", "queued"}, imageapi.Unreachable},
+		"another command copies the same image": {http.StatusConflict, []string{"active"}, 0},
+		"a node knows only an older record":     {http.StatusNoContent, []string{"queued", "queued"}, imageapi.Unreachable},
 	} {
 		t.Run(name, func(t *testing.T) {
 			states := make(chan string, 3)
-			states <- "queued"
 			mux := http.NewServeMux()
 			mux.HandleFunc("GET /v2/images/x", func(w http.ResponseWriter, _ *http.Request) {
 				fmt.Fprintf(w, `{"id": "x", "status": %q, "size": 0}`, <-states)
@@ -41,7 +40,7 @@ func TestStateInTargetDecidesAfterUpload(t *testing.T) {
 			t.Cleanup(to.Close)
 			source := imageapi.Record{"id": "x", "status": "active", "size": 0.0}
 			r := New(Config{To: to, StallTimeout: time.Minute, Progress: func(int64) {}})
-			err = r.copyOnce(t.Context(), Comparison{Source: source, ID: "x", NoData: true})
+			_, err = r.fillCopy(t.Context(), source, imageapi.Record{"id": "x", "status": "queued"})
 			if imageapi.CodeOf(err) != test.want || (err == nil) != (test.want == 0) || len(states) > 0 {
 				t.Errorf("%v, %d records not read", err, len(states))
 			}

@@ -18,9 +18,9 @@ func keepKeys(want imageapi.Record) {
 	}
 }
 
-// Dependencies describes what the image needs from other services, and what a copy therefore lacks.
-func (c Comparison) Dependencies() (list []string) {
-	if imageapi.IsInVolumes(c.Source.Size(), c.Source.Text(image.VolumesProperty)) {
+// describeDependencies describes what the image needs from other services, and what a copy therefore lacks.
+func (c Comparison) describeDependencies() (list []string) {
+	if !c.inVolumes && imageapi.IsInVolumes(c.Source.Size(), c.Source.Text(image.VolumesProperty)) {
 		list = append(list, imageapi.InVolumesText)
 	}
 	for _, key := range image.KeyProperties() {

@@ -4,12 +4,24 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/client/swap"
 	"glimpse/registry/image"
 )
 
 // isConverted reports whether a service has stored the raw disk in the uploaded file instead of the file.
 func isConverted(m imageapi.Record) bool {
 	return image.ParseUploadedFile(m.Text) != image.UploadedFile{}
+}
+
+// isConvertedByImport reports whether a plugin of the target has converted the data that a run has sent. Glance then
+// keeps no hash of the received file.
+func isConvertedByImport(source, copied imageapi.Record) bool {
+	return readMark(copied).imported && !isConverted(copied) && swap.HasData(copied) &&
+		copied.Text("disk_format") != source.Text("disk_format")
+}
+
+func isCopyOfData(source, copied imageapi.Record) bool {
+	return hasSameData(source, copied) || isConvertedByImport(source, copied)
 }
 
 // currentFile describes the data that an image has now.

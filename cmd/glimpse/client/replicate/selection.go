@@ -8,14 +8,20 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/client/swap"
 )
 
-// Selection selects images in the source.
+// Selection selects images in the source. It also selects the copies that it matches in the target, so that an original
+// can't escape by a change.
 type Selection struct {
 	Images     []string // ids or names; * and ? in names match any text and any character. Empty: all
 	Tags       []string // an image must have all of them
 	Visibility string   // "" or "all" for any
 	Owner      string   // id of a project; "" for any
+}
+
+func (s Selection) isAll() bool {
+	return len(s.Images) == 0 && len(s.Tags) == 0 && s.allowsVisibility("") && s.Owner == ""
 }
 
 // query returns the parameters of a list request for the selection, except for Images.
@@ -33,73 +39,109 @@ func (s Selection) query() url.Values {
 	return q
 }
 
-// matches reports whether an image that was found by its id belongs to the selection.
-func (s Selection) matches(m imageapi.Record) bool {
-	if slices.ContainsFunc(s.Tags, func(tag string) bool { return !slices.Contains(listTags(m), tag) }) {
-		return false
-	}
-	return (s.Visibility == "" || s.Visibility == "all" || s.Visibility == m.Text("visibility")) && (s.Owner == "" || s.Owner == m.Text("owner"))
+func (s Selection) allowsVisibility(v string) bool {
+	return s.Visibility == "" || s.Visibility == "all" || s.Visibility == v
 }
 
-// load returns the selected images by their ids. It fails if an id or a name matches no image.
-func (s Selection) load(ctx context.Context, from *imageapi.Session) (map[string]imageapi.Record, error) {
-	found := map[string]imageapi.Record{}
-	var all []imageapi.Record // loaded when the first pattern needs it
-	listAll := func() (err error) {
-		if all == nil {
-			all, err = from.ListRecords(ctx, s.query())
-		}
-		return err
+// allows reports whether an image passes all filters except Images.
+func (s Selection) allows(m imageapi.Record) bool {
+	if slices.ContainsFunc(s.Tags, func(tag string) bool { return !slices.Contains(swap.Tags(m), tag) }) {
+		return false
 	}
+	return s.allowsVisibility(m.Text("visibility")) && (s.Owner == "" || s.Owner == m.Text("owner"))
+}
+
+// matches reports whether an original belongs to the selection.
+func (s Selection) matches(m imageapi.Record) bool {
+	isNamed := func(text string) bool {
+		return strings.EqualFold(text, m.Text("id")) || imageapi.NamePattern(text).MatchString(m.Text("name"))
+	}
+	return s.allows(m) && (len(s.Images) == 0 || slices.ContainsFunc(s.Images, isNamed))
+}
+
+// matchesCopy reports whether the original of a marked copy has had a selected owner and visibility. The copy itself
+// may have others.
+func (r *Replicator) matchesCopy(copied imageapi.Record, m mark) bool {
+	s := r.Selection
+	isVisible := s.allowsVisibility(m.visibility) || r.Visibility == "" && s.allowsVisibility(copied.Text("visibility"))
+	return isVisible && (s.Owner == "" || m.owner == m.digest(s.Owner))
+}
+
+// load returns the images for each element of Images, or all selected images under the key "". findIDs returns the ids
+// that an id in Images stands for.
+func (s Selection) load(
+	ctx context.Context, from *imageapi.Session, findIDs func(string) []string,
+) (map[string][]imageapi.Record, error) {
+	var all memory[[]imageapi.Record]
+	listAll := func() ([]imageapi.Record, error) { return from.ListRecords(ctx, s.query()) }
 	if len(s.Images) == 0 {
-		if err := listAll(); err != nil {
-			return nil, err
-		}
-		add(found, all)
-		return found, nil
+		list, err := listAll()
+		return map[string][]imageapi.Record{"": list}, err
 	}
+	found := map[string][]imageapi.Record{}
 	for _, text := range s.Images {
-		var list []imageapi.Record
 		var err error
 		if strings.ContainsAny(text, "*?") {
-			if err = listAll(); err == nil {
-				name := imageapi.NamePattern(text)
-				list = slices.DeleteFunc(slices.Clone(all), func(m imageapi.Record) bool { return !name.MatchString(m.Text("name")) })
-			}
+			var list []imageapi.Record
+			list, err = all.get(listAll)
+			name := imageapi.NamePattern(text)
+			found[text] = keep(list, func(m imageapi.Record) bool { return name.MatchString(m.Text("name")) })
 		} else {
-			list, err = s.find(ctx, from, text)
+			found[text], err = s.find(ctx, from, text, findIDs)
 		}
 		if err != nil {
 			return nil, err
 		}
-		if len(list) == 0 {
-			return nil, imageapi.Errorf(imageapi.NotFound, "the source has no selected image with the id or name %q", text)
-		}
-		add(found, list)
 	}
 	return found, nil
 }
 
-func add(found map[string]imageapi.Record, list []imageapi.Record) {
-	for _, m := range list {
-		found[m.Text("id")] = m
-	}
-}
-
 // find returns the image with this id, or else all images with this name.
-func (s Selection) find(ctx context.Context, from *imageapi.Session, text string) ([]imageapi.Record, error) {
+func (s Selection) find(
+	ctx context.Context, from *imageapi.Session, text string, findIDs func(string) []string,
+) ([]imageapi.Record, error) {
 	if imageapi.IsID(text) {
-		m, err := from.ShowRecord(ctx, text)
-		if err == nil && s.matches(m) {
-			return []imageapi.Record{m}, nil
-		}
-		if err != nil && imageapi.CodeOf(err) != imageapi.NotFound {
-			return nil, err
+		for _, id := range findIDs(text) {
+			m, err := from.ShowRecord(ctx, id)
+			if err == nil && s.allows(m) {
+				return []imageapi.Record{m}, nil
+			}
+			if err != nil && imageapi.CodeOf(err) != imageapi.NotFound {
+				return nil, err
+			}
 		}
 	}
 	q := s.query()
 	q.Set("name", imageapi.NameFilter(text))
 	return from.ListRecords(ctx, q)
+}
+
+// checkMatches returns an error for a selection, or a part of it, that matches neither an original nor a copy.
+func (s Selection) checkMatches(originals, copies map[string][]imageapi.Record) error {
+	for _, text := range slices.Sorted(maps.Keys(originals)) {
+		switch {
+		case len(originals[text])+len(copies[text]) > 0 || s.isAll():
+		case text == "":
+			return imageapi.Errorf(imageapi.NotFound, "the selection matches no image in the source, and no copy")
+		default:
+			return imageapi.Errorf(imageapi.NotFound, "the source has no selected image with the id or name %q", text)
+		}
+	}
+	return nil
+}
+
+// keep returns a new list with the elements that are wanted.
+func keep[T any](list []T, wanted func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return !wanted(v) })
+}
+
+// indexByID returns the images of several lists by their ids.
+func indexByID(lists ...[]imageapi.Record) map[string]imageapi.Record {
+	found := map[string]imageapi.Record{}
+	for _, m := range slices.Concat(lists...) {
+		found[m.Text("id")] = m
+	}
+	return found
 }
 
 // links are the attributes with the id of another image that a server needs to boot.
@@ -124,15 +166,4 @@ func addLinked(ctx context.Context, from *imageapi.Session, selected map[string]
 		}
 	}
 	return nil
-}
-
-// listTags returns the tags of an image.
-func listTags(m imageapi.Record) (tags []string) {
-	list, _ := m["tags"].([]any)
-	for _, t := range list {
-		if text, ok := t.(string); ok {
-			tags = append(tags, text)
-		}
-	}
-	return tags
 }
