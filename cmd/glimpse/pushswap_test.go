@@ -110,6 +110,9 @@ func TestLaterPushWinsWithinOneSecond(t *testing.T) {
 		admin.night(i, "--id "+id, push.New)
 		admin.expectToFind(id)
 	}
+	for i := range 10 {
+		admin.expectToFind(admin.night(10+i, "", push.New).ID)
+	}
 }
 
 func TestLeftoverIsShownOnlyAfterItsChecks(t *testing.T) {

@@ -58,9 +58,10 @@ func (r *Request) createOrResume(
 			return m, "", err
 		}
 	}
-	//mutate:replace cmd/glimpse.TestLaterPushWinsWithinOneSecond r.builds.Newest() => nil
-	if err := swap.AwaitLaterSecond(ctx, r.Session, r.builds.Newest()); err != nil {
-		return m, "", err
+	if _, ok := swap.NewIDAfter(r.follows); !ok || r.Attributes["id"] != nil {
+		if err := swap.AwaitLaterSecond(ctx, r.Session, r.follows); err != nil {
+			return m, "", err
+		}
 	}
 	m, proof, err = run(ctx)
 	if m.ID == "" && imageapi.StatusOf(err) == http.StatusRequestEntityTooLarge && strings.Contains(err.Error(), "tags") {

@@ -68,6 +68,9 @@ func (r *Request) name() string { return fmt.Sprint(r.Attributes["name"]) }
 
 // readBuilds reads the images of the user's project that have the name of the new image.
 func (r *Request) readBuilds(ctx context.Context) (err error) {
+	if r.Replaces {
+		defer func() { r.follows = r.builds.Newest() }()
+	}
 	if r.builds, err = swap.Read(ctx, r.Session, r.name()); err != nil || len(r.builds) == 0 {
 		return err
 	}

@@ -7,9 +7,9 @@ import (
 	"maps"
 	"slices"
 	"time"
-	"uuid"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/client/swap"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
 )
@@ -35,6 +35,7 @@ type Config struct {
 	// Source is the regular file behind File or Stream, which must not change. It may be nil.
 	Source *Source
 
+	follows     imageapi.Record  // the newest build of the name; may be nil
 	fileHashes  []image.FileHash // that Source had before the upload
 	checkedName string           // by which the service judges the file at URL; "": no judgement
 }
@@ -95,7 +96,7 @@ func retryUnreachable(ctx context.Context, do func() error) error {
 func (c Config) createImage(ctx context.Context) (m imageapi.Image, err error) {
 	a := maps.Clone(c.Attributes)
 	if _, hasID := a["id"]; !hasID {
-		a["id"] = uuid.New().String()
+		a["id"], _ = swap.NewIDAfter(c.follows)
 	}
 	id := fmt.Sprint(a["id"])
 	//mutate:false TestPushSurvivesLostAnswers

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"time"
+	"uuid"
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/registry/pause"
@@ -22,6 +23,21 @@ func Compare(a, b imageapi.Record) int {
 func Supersedes(by, old imageapi.Record) bool {
 	//mutate:replace TestOverlappingSwapsLeaveTheNewestBuild Compare(by, old) > 0 => Compare(by, old) != 0
 	return Compare(by, old) > 0 || old.Text("status") == "deactivated"
+}
+
+// NewIDAfter returns a random id that wins a tie with m, which saves the wait of AwaitLaterSecond. ok is false if few such
+// ids are left; the result is then any id.
+func NewIDAfter(m imageapi.Record) (id string, ok bool) {
+	if m == nil || m.Text("id") >= "f" {
+		return uuid.New().String(), m == nil
+	}
+	var later []string
+	for len(later) < 16 { // the lowest one leaves room for further builds
+		if id := uuid.New().String(); id > m.Text("id") {
+			later = append(later, id)
+		}
+	}
+	return slices.Min(later), true
 }
 
 const (
