@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"glimpse/cmd/glimpse/internal/storage"
+	"glimpse/registry/image"
 )
 
 type dbReattach struct {
@@ -16,7 +17,7 @@ type dbReattach struct {
 	DryRun bool `help:"Only compare the objects with the hashes."`
 }
 
-// Run handles one image after the other. A repeated call continues with the images that are left.
+// Run can be repeated, and then continues with the images that are left.
 func (c dbReattach) Run(ctx context.Context, out io.Writer) error {
 	use, verb := storage.Writing, "attached"
 	if c.DryRun {
@@ -24,20 +25,27 @@ func (c dbReattach) Run(ctx context.Context, out io.Writer) error {
 	}
 	return c.withStoresFor(ctx, use, func(ctx context.Context, w *storage.Admin) error {
 		found, search, searchErr := w.FindPossibleCopies(ctx)
-		attached, failed := 0, 0
-		for i, id := range slices.Sorted(maps.Keys(found)) {
-			store, err := w.Reattach(ctx, id, found[id], c.DryRun)
-			result := "the store " + store + " has the right data"
-			switch {
-			case err == nil:
+		ids := slices.Sorted(maps.Keys(found))
+		list, stores := make([]image.Image, len(ids)), make([]string, len(ids))
+		for i, id := range ids {
+			list[i], _ = w.DB.Get(ctx, id) // only for the size: Reattach reports the error
+		}
+		jobs, attached, failed := newImageJobs(out, "comparing", 1, list), 0, 0
+		err := jobs.run(ctx, func(ctx context.Context, i int, _ func(int)) (err error) {
+			stores[i], err = w.Reattach(ctx, ids[i], found[ids[i]], c.DryRun)
+			return err
+		}, func(i int, err error) error {
+			result := "the store " + stores[i] + " has the right data"
+			if err == nil {
 				attached++
-			case ctx.Err() != nil:
-				return fmt.Errorf("stopped after %d of %d images; run the same command again to continue", i, len(found))
-			default:
-				failed++
-				result = err.Error()
+			} else {
+				failed, result = failed+1, err.Error()
 			}
-			fmt.Fprintf(out, "[%d/%d] %s: %s\n", i+1, len(found), id, result)
+			fmt.Fprintf(jobs, "[%d/%d] %s: %s\n", i+1, len(ids), ids[i], result)
+			return nil
+		})
+		if err != nil {
+			return errStopped(attached+failed, len(ids))
 		}
 		fmt.Fprintf(out, "%d %s, %d failed\n", attached, verb, failed)
 		if search.Incomplete {

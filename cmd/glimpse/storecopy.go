@@ -68,49 +68,57 @@ func (c storeCopy) Run(ctx context.Context, k *kong.Context, out io.Writer) erro
 	})
 }
 
-// copyAll begins the first copy at once, because the nodes need seconds to answer. Its last bytes wait for the check.
+// copyAll begins to copy at once, because the nodes need seconds to answer. The last bytes wait for the check.
 func (c storeCopy) copyAll(
 	ctx context.Context, out io.Writer, w *storage.Admin, list []image.Image, check func() error,
 ) error {
 	var checking sync.WaitGroup
 	checking.Go(func() { _ = check() }) // the next call returns the error again
 	defer checking.Wait()
-	var total int64
-	for _, m := range list {
-		total += imageSize(m)
-	}
-	b := newProgressBar(total, "copying")
-	copied, failed := 0, 0
-	for _, m := range list {
-		left := imageSize(m)
+	jobs, copied, failed := c.newJobs(out, w, "copying", 1, list), 0, 0
+	err := jobs.run(ctx, func(ctx context.Context, i int, progress func(int)) error {
+		left := imageSize(list[i])
 		wait := func(data []byte) error {
 			if left -= int64(len(data)); left > 0 {
 				return nil
 			}
 			return check()
 		}
-		err := w.CopyWith(ctx, m, c.To, operations.CopyOptions{Progress: func(n int) { _ = b.Add(n) }, Wait: wait})
+		if err := wait(nil); err != nil { // an empty image has no last bytes
+			return err
+		}
+		return w.CopyWith(ctx, list[i], c.To, operations.CopyOptions{Progress: progress, Wait: wait})
+	}, func(i int, err error) error {
 		switch {
 		case err == nil:
 			copied++
 		case errors.Is(err, operations.ErrHasIt):
-			_ = b.Add64(imageSize(m))
-		case ctx.Err() != nil:
-			return fmt.Errorf("stopped after %d of %d images; run the same command again to continue",
-				copied, len(list))
 		case check() != nil:
 			return check()
 		default:
 			failed++
-			fmt.Fprintf(out, "%s: %v\n", m.ID, err)
+			fmt.Fprintf(jobs, "%s: %v\n", list[i].ID, err)
 		}
+		return nil
+	})
+	if err != nil && ctx.Err() != nil {
+		return errStopped(copied, len(list))
+	} else if err != nil {
+		return err
 	}
-	_ = b.Finish()
 	fmt.Fprintf(out, "%d copied, %d already in the store, %d failed\n", copied, len(list)-copied-failed, failed)
 	if failed > 0 {
 		return fmt.Errorf("%d images were not copied", failed)
 	}
 	return check()
+}
+
+func (c storeCopy) newJobs(out io.Writer, w *storage.Admin, what string, passes int64, list []image.Image) *imageJobs {
+	j := newImageJobs(out, what, passes, list)
+	for i, m := range list {
+		j.jobs[i].Alone = j.jobs[i].Alone || w.CopyConverts(m, c.To) // the disk is larger than its file
+	}
+	return j
 }
 
 // hasWork reports whether the command would change an image.
@@ -277,10 +285,10 @@ func (c storeConvert) Run(ctx context.Context, k *kong.Context, out io.Writer) e
 			case err == nil:
 				converted++
 				for _, l := range m.Locations {
-					printNameWarning(ctx, out, w, m.ID, w.Stores().NameOf(l))
+					fmt.Fprint(out, describeName(ctx, w, m.ID, w.Stores().NameOf(l)))
 				}
 			case ctx.Err() != nil:
-				return fmt.Errorf("stopped after %d of %d images; run the same command again to continue", converted, len(list))
+				return errStopped(converted, len(list))
 			case image.KindOf(err) == image.Unsupported: // because of its content, so another run can't help
 				kept++
 				w.NoteObstacle(ctx, m.ID, err)

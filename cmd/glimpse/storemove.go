@@ -19,7 +19,7 @@ type mover struct {
 	w           *storage.Admin
 	out         io.Writer
 	total       int
-	queue       []storage.Move // verified copies, the oldest first
+	queue       []storage.Move // verified copies, in the order in which they are due
 	lackedNodes bool           // old copies stay, because no node could read the new ones
 
 	moved, gone, failed int
@@ -27,10 +27,11 @@ type mover struct {
 }
 
 func (c storeCopy) move(ctx context.Context, out io.Writer, w *storage.Admin, list []image.Image) error {
-	m := &mover{storeCopy: c, w: w, out: out, total: len(list)}
-	err := m.moveAll(ctx, list)
+	jobs := c.newJobs(out, w, "copying and verifying", 2, list)
+	m := &mover{storeCopy: c, w: w, out: jobs, total: len(list)}
+	err := m.moveAll(ctx, jobs, list)
 	if ctx.Err() != nil {
-		return fmt.Errorf("stopped after %d of %d images; run the same command again to continue", m.moved, m.total)
+		return errStopped(m.moved, m.total)
 	}
 	fmt.Fprintf(out, "%d moved, %d moved before or deleted, %d failed\n", m.moved, m.gone, m.failed)
 	if m.waiting > 0 {
@@ -54,24 +55,29 @@ func (c storeCopy) move(ctx context.Context, out io.Writer, w *storage.Admin, li
 const batchTime = 20 * time.Second
 
 // moveAll copies the next images while the former ones wait until the nodes know their new copies.
-func (m *mover) moveAll(ctx context.Context, list []image.Image) error {
+func (m *mover) moveAll(ctx context.Context, jobs *imageJobs, list []image.Image) error {
 	if err := awaitConfirmation(ctx, m.w); err != nil {
 		return err
 	}
-	for i := 0; i < len(list) && ctx.Err() == nil; i++ {
-		b := newProgressBar(2*imageSize(list[i]), fmt.Sprintf("copying and verifying %d of %d", i+1, m.total))
-		move, err := m.w.BeginMove(ctx, list[i].ID, m.From, m.To, func(n int) { _ = b.Add(n) })
-		_ = b.Finish()
+	moves := make([]storage.Move, len(list))
+	err := jobs.run(ctx, func(ctx context.Context, i int, progress func(int)) (err error) {
+		moves[i], err = m.w.BeginMove(ctx, list[i].ID, m.From, m.To, progress)
+		return err
+	}, func(i int, err error) error {
 		if err == nil {
-			m.queue = append(m.queue, move)
+			m.enqueue(moves[i])
 		} else {
-			m.report(ctx, list[i].ID, err)
+			m.report(list[i].ID, err)
 		}
 		for len(m.queue) > 0 && time.Since(m.queue[0].Due) > batchTime && ctx.Err() == nil {
 			if err := m.finishBatch(ctx); err != nil {
 				return err
 			}
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	if n := len(m.queue); n > 0 && time.Until(m.queue[n-1].Due) > 10*time.Second && ctx.Err() == nil {
 		fmt.Fprintln(m.out, "waiting for registry.max_staleness, until all nodes know the new copies")
@@ -82,6 +88,15 @@ func (m *mover) moveAll(ctx context.Context, list []image.Image) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// enqueue delays a move whose copy has ended before a former one. So all moves before a due one are due too.
+func (m *mover) enqueue(move storage.Move) {
+	//mutate:false TestNoMoveIsDueBeforeFormerOnes
+	if n := len(m.queue); n > 0 && move.Due.Before(m.queue[n-1].Due) {
+		move.Due = m.queue[n-1].Due
+	}
+	m.queue = append(m.queue, move)
 }
 
 // finishBatch finishes the oldest moves that are due. After an error, no further move could succeed.
@@ -98,14 +113,20 @@ func (m *mover) finishBatch(ctx context.Context) error {
 	}
 	m.lackedNodes = m.lackedNodes || !hasNodes
 	m.queue = m.queue[n:]
-	for _, move := range batch {
-		waits, err := m.w.FinishMove(ctx, move)
-		if waits {
+	jobs, waits := make([]storage.Job, n), make([]bool, n)
+	for i, move := range batch {
+		jobs[i] = move.Job
+	}
+	return storage.RunJobs(ctx, jobs, func(ctx context.Context, i int) (err error) {
+		waits[i], err = m.w.FinishMove(ctx, batch[i])
+		return err
+	}, func(i int, err error) error {
+		if waits[i] {
 			m.waiting++
 		}
-		m.report(ctx, move.ImageID, err)
-	}
-	return nil
+		m.report(batch[i].ImageID, err)
+		return nil
+	})
 }
 
 // reportParents prevents that an operator removes a Ceph pool that only looks empty.
@@ -121,13 +142,11 @@ func (m *mover) reportParents(ctx context.Context) {
 }
 
 // report prints a line for each image, so that a log shows the progress too.
-func (m *mover) report(ctx context.Context, id string, err error) {
+func (m *mover) report(id string, err error) {
 	result := "moved"
 	switch {
 	case err == nil:
 		m.moved++
-	case ctx.Err() != nil:
-		return
 	case errors.Is(err, storage.ErrNothingToMove):
 		m.gone++
 		result = err.Error()

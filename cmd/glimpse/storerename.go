@@ -19,7 +19,7 @@ type storeRename struct {
 	Images []string `arg:"" optional:"" help:"Ids or names of images (default: all images in the store whose data has a random name)."`
 }
 
-// Run renames one image after the other. A repeated call continues with the images that are left.
+// Run can be repeated, and then continues with the images that are left.
 func (c storeRename) Run(ctx context.Context, out io.Writer) error {
 	return c.withStores(ctx, func(ctx context.Context, w *storage.Admin) error {
 		list, err := c.selectImages(ctx, w)
@@ -27,31 +27,35 @@ func (c storeRename) Run(ctx context.Context, out io.Writer) error {
 			return err
 		}
 		if c.DryRun {
-			for _, m := range list {
-				fmt.Fprintln(out, m.ID)
-				printNameWarning(ctx, os.Stderr, w, m.ID, c.Store) // scripts read the ids
-			}
-			return nil
+			warnings := make([]string, len(list))
+			return storage.RunJobs(ctx, make([]storage.Job, len(list)), func(ctx context.Context, i int) error {
+				warnings[i] = describeName(ctx, w, list[i].ID, c.Store)
+				return nil
+			}, func(i int, _ error) error {
+				fmt.Fprintln(out, list[i].ID)
+				fmt.Fprint(os.Stderr, warnings[i]) // scripts read the ids
+				return nil
+			})
 		}
 		if len(list) > 0 {
 			if err := checkReplacing(ctx, w, c.Store); err != nil {
 				return err
 			}
 		}
-		renamed, failed := 0, 0
-		for i, m := range list {
-			b := newProgressBar(imageSize(m), fmt.Sprintf("image %d of %d", i+1, len(list)))
-			err := w.GiveName(ctx, m.ID, c.Store, func(n int) { _ = b.Add(n) })
-			_ = b.Finish()
-			switch {
-			case err == nil:
+		jobs, renamed, failed := newImageJobs(out, "renaming", 1, list), 0, 0
+		err = jobs.run(ctx, func(ctx context.Context, i int, progress func(int)) error {
+			return w.GiveName(ctx, list[i].ID, c.Store, progress)
+		}, func(i int, err error) error {
+			if err == nil {
 				renamed++
-			case ctx.Err() != nil:
-				return fmt.Errorf("stopped after %d of %d images; run the same command again to continue", renamed, len(list))
-			default:
+			} else {
 				failed++
-				fmt.Fprintf(out, "%s: %v\n", m.ID, err)
+				fmt.Fprintf(jobs, "%s: %v\n", list[i].ID, err)
 			}
+			return nil
+		})
+		if err != nil {
+			return errStopped(renamed, len(list))
 		}
 		fmt.Fprintf(out, "%d renamed, %d failed\n", renamed, failed)
 		if failed > 0 {
@@ -61,14 +65,15 @@ func (c storeRename) Run(ctx context.Context, out io.Writer) error {
 	})
 }
 
-// printNameWarning prints a line if Ironic would not get the correct data of an image.
-func printNameWarning(ctx context.Context, out io.Writer, w *storage.Admin, imageID, store string) {
+// describeName returns a line if Ironic would not get the correct data of an image.
+func describeName(ctx context.Context, w *storage.Admin, imageID, store string) string {
 	switch r, err := w.FindNameWarning(ctx, imageID, store); {
 	case err != nil:
-		fmt.Fprintf(out, "%s: the name of its data in store %s could not be checked: %v\n", imageID, store, err)
+		return fmt.Sprintf("%s: the name of its data in store %s could not be checked: %v\n", imageID, store, err)
 	case r.Problem != "":
-		fmt.Fprintf(out, "%s: %s\n", imageID, r)
+		return fmt.Sprintf("%s: %s\n", imageID, r)
 	}
+	return ""
 }
 
 // selectImages returns the images that need a new name. It omits those in the private folders of other nodes.
@@ -87,6 +92,7 @@ func (c storeRename) selectImages(ctx context.Context, w *storage.Admin) (list [
 	if c.Images, err = findImageIDs(ctx, w.DB, c.Images); err != nil {
 		return nil, err
 	}
+	var all []image.Image
 	missing := slices.Clone(c.Images)
 	err = w.ForEachImage(ctx, func(m image.Image) error {
 		if len(w.Stores().In(m, c.Store)) == 0 || len(c.Images) > 0 && !slices.Contains(c.Images, m.ID) {
@@ -99,13 +105,24 @@ func (c storeRename) selectImages(ctx context.Context, w *storage.Admin) (list [
 			return err
 		}
 		missing = slices.DeleteFunc(missing, func(id string) bool { return id == m.ID })
-		if r, err := w.CheckName(ctx, m, c.Store); err != nil || r.NeedsRename() { // an error belongs to this image only
-			list = append(list, m)
+		all = append(all, m)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(missing) > 0 {
+		return nil, fmt.Errorf("store %s has no image %s on this node", c.Store, missing[0])
+	}
+	names := make([]operations.NameReport, len(all))
+	err = storage.RunJobs(ctx, make([]storage.Job, len(all)), func(ctx context.Context, i int) (err error) {
+		names[i], err = w.CheckName(ctx, all[i], c.Store)
+		return err
+	}, func(i int, err error) error {
+		if err != nil || names[i].NeedsRename() { // an error belongs to this image only
+			list = append(list, all[i])
 		}
 		return nil
 	})
-	if err == nil && len(missing) > 0 {
-		err = fmt.Errorf("store %s has no image %s on this node", c.Store, missing[0])
-	}
 	return list, err
 }

@@ -20,6 +20,24 @@ type storeVerify struct {
 type imageCopy struct {
 	image    image.Image
 	location image.Location
+
+	verdict     operations.Verdict
+	isReplaced  bool // an audit has stored the missing data again
+	nameWarning string
+}
+
+func (c storeVerify) verify(ctx context.Context, w *storage.Admin, p *imageCopy, progress func(int)) (err error) {
+	if p.verdict, err = w.Verify(ctx, p.image, p.location, progress); err != nil {
+		return err
+	}
+	if p.verdict.Missing {
+		other, err := w.Origin.FindCopyInStore(ctx, p.image, p.location)
+		p.isReplaced = err == nil && other != 0
+	}
+	if !p.isReplaced && w.NeedsRename(p.image, p.location) {
+		p.nameWarning = describeName(ctx, w, p.image.ID, c.Store)
+	}
+	return ctx.Err()
 }
 
 func (c storeVerify) Run(ctx context.Context, out io.Writer) error {
@@ -31,48 +49,42 @@ func (c storeVerify) Run(ctx context.Context, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		var total int64
+		var list []image.Image
 		for _, p := range places {
-			total += imageSize(p.image)
+			list = append(list, p.image)
 		}
-		b := newProgressBar(total, "verifying")
+		jobs := newImageJobs(out, "verifying", 1, list)
 		read, bad, unreadable, unproven, requested := 0, 0, 0, 0, false
-		for _, p := range places {
-			v, err := w.Verify(ctx, p.image, p.location, func(n int) { _ = b.Add(n) })
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
-			if err == nil && v.Missing {
-				if other, err := w.Origin.FindCopyInStore(ctx, p.image, p.location); err == nil && other != 0 {
-					continue // an audit has stored the data again
-				}
-			}
+		err = jobs.run(ctx, func(ctx context.Context, i int, progress func(int)) error {
+			return c.verify(ctx, w, &places[i], progress)
+		}, func(i int, err error) error {
+			p, v := places[i], places[i].verdict
 			if err != nil {
 				unreadable++
-				fmt.Fprintf(out, "%s: could not be read: %v\n", p.image.ID, err)
-				continue
+				fmt.Fprintf(jobs, "%s: could not be read: %v\n", p.image.ID, err)
+			}
+			if err != nil || p.isReplaced {
+				return nil
 			}
 			read++
-			if w.NeedsRename(p.image, p.location) {
-				printNameWarning(ctx, out, w, p.image.ID, c.Store)
-			}
-			if !v.Good() {
-				bad++
-				fmt.Fprintf(out, "%s: %s\n", p.image.ID, describeDamage(v))
-				if requested, err = w.RequestAudit(ctx, p.image.ID); err != nil {
-					return err
-				}
-			}
-			if v.Restored {
-				if err := reportRestored(ctx, out, w, p.image.ID); err != nil {
-					return err
-				}
+			if p.nameWarning != "" {
+				fmt.Fprint(jobs, p.nameWarning)
 			}
 			if v.Unproven {
 				unproven++
 			}
+			if !v.Good() {
+				bad++
+				fmt.Fprintf(jobs, "%s: %s\n", p.image.ID, describeDamage(v))
+				requested, err = w.RequestAudit(ctx, p.image.ID)
+			} else if v.Restored {
+				err = reportRestored(ctx, jobs, w, p.image.ID)
+			}
+			return err
+		})
+		if err != nil {
+			return err
 		}
-		_ = b.Finish()
 		fmt.Fprintf(out, "%d images read, %d damaged", read, bad)
 		if unreadable > 0 {
 			fmt.Fprintf(out, ", %d could not be read", unreadable)
@@ -120,7 +132,7 @@ func (c storeVerify) findCopies(ctx context.Context, w *storage.Admin) (places [
 				others++
 				continue
 			}
-			places = append(places, imageCopy{m, l})
+			places = append(places, imageCopy{image: m, location: l})
 		}
 		return nil
 	}

@@ -40,12 +40,23 @@ func (a *Admin) AbandonStore(ctx context.Context, store string, dryRun bool, rep
 	if err != nil {
 		return err
 	}
-	for _, id := range ids {
-		m, err := a.loadWithData(ctx, id)
-		if err != nil {
+	found := make([]*LostCopy, len(ids)) // nil: the record could not be read
+	err = RunJobs(ctx, make([]Job, len(ids)), func(ctx context.Context, i int) error {
+		m, err := a.loadWithData(ctx, ids[i])
+		if found[i] = nil; err != nil {
 			return err
 		}
-		report(a.abandonCopy(ctx, m, store, dryRun))
+		found[i] = new(a.abandonCopy(ctx, m, store, dryRun))
+		return found[i].Err
+	}, func(i int, err error) error {
+		if found[i] == nil {
+			return err
+		}
+		report(*found[i])
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	//mutate:false TestAbandonedStoreLeavesNoWorkForReapers
 	if dryRun {

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"sync"
+
+	"glimpse/cmd/glimpse/internal/storage"
+	"glimpse/registry/image"
+
+	"github.com/schollz/progressbar/v3"
+)
+
+// imageJobs runs the jobs of a command with one progress bar. Its Write prints a line in place of the bar.
+type imageJobs struct {
+	jobs []storage.Job
+	out  io.Writer
+
+	mu   sync.Mutex
+	bar  *progressbar.ProgressBar
+	left []int64 // bytes of each job that the bar has not counted
+}
+
+// newImageJobs has a job for each image. Each job counts the bytes of its image as often as passes says.
+func newImageJobs(out io.Writer, what string, passes int64, list []image.Image) *imageJobs {
+	j, total := &imageJobs{out: out}, int64(0)
+	for _, m := range list {
+		j.jobs, j.left = append(j.jobs, storage.NewJob(m)), append(j.left, passes*imageSize(m))
+		total += passes * imageSize(m)
+	}
+	j.bar = newProgressBar(total, what)
+	return j
+}
+
+// run is storage.RunJobs.
+func (j *imageJobs) run(
+	ctx context.Context, work func(ctx context.Context, i int, progress func(int)) error, report func(int, error) error,
+) error {
+	defer func() { _ = j.bar.Finish() }()
+	return storage.RunJobs(ctx, j.jobs, func(ctx context.Context, i int) error {
+		defer j.count(i, j.left[i]) // also a skipped or failed image advances the bar
+		return work(ctx, i, func(n int) { j.count(i, int64(n)) })
+	}, report)
+}
+
+func (j *imageJobs) count(i int, n int64) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	n = min(n, j.left[i])
+	j.left[i] -= n
+	_ = j.bar.Add64(n)
+}
+
+func (j *imageJobs) Write(p []byte) (int, error) {
+	j.mu.Lock()
+	_ = j.bar.Clear()
+	j.mu.Unlock()
+	return j.out.Write(p)
+}
+
+func errStopped(done, total int) error {
+	return fmt.Errorf("stopped after %d of %d images; run the same command again to continue", done, total)
+}
