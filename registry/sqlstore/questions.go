@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/pause"
 	"glimpse/registry/sqlstore/internal/engine"
 )
 
@@ -56,6 +57,9 @@ func (db *DB) EndQuestion(ctx context.Context, question string) error {
 
 // Asked gets a value when Attend has noticed a question. So nodes need no further regular query.
 func (db *DB) Asked() <-chan struct{} { return db.asked }
+
+// NoteQuestion gives Asked a value at once.
+func (db *DB) NoteQuestion() { pause.Wake(db.asked) }
 
 // TakeQuestions returns the questions that a node has not seen yet, by their ids. It gives each an empty answer.
 func (db *DB) TakeQuestions(ctx context.Context, node string) (taken map[string]string, err error) {

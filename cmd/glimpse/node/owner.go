@@ -3,8 +3,10 @@ package node
 import (
 	"context"
 	"errors"
+	"net/http"
 	"sync/atomic"
 
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/registry"
 	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
@@ -55,6 +57,12 @@ func (n *Node) joinOwners(ctx context.Context) error {
 		n.notePause(ctx, registry.ErrTrial)
 	}
 	n.inBackground(n.attend)
+	n.opsRoutes = append(n.opsRoutes, func(mux *http.ServeMux) {
+		handleCommand(mux, opsapi.QuestionsPath, func(context.Context, struct{}) (any, error) {
+			n.db.NoteQuestion()
+			return struct{}{}, nil
+		})
+	})
 	return nil
 }
 

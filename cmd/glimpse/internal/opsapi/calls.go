@@ -90,6 +90,11 @@ func (c *Client) RemoveCachedImages(ctx context.Context, ids []string) (missing 
 	return missing, c.call(ctx, http.MethodPost, CachedImagesPath, ids, &missing)
 }
 
+// AnnounceQuestion makes the node look for the questions of commands in the database now.
+func (c *Client) AnnounceQuestion(ctx context.Context) error {
+	return c.call(ctx, http.MethodPost, QuestionsPath, struct{}{}, &struct{}{})
+}
+
 // RetryDirect makes all nodes forget which clients did not reach them. It returns the names of the nodes that did not answer.
 func (c *Client) RetryDirect(ctx context.Context) (silent []string, err error) {
 	return silent, c.call(ctx, http.MethodPost, DirectRetryPath, struct{}{}, &silent)

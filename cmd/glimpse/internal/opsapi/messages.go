@@ -18,6 +18,7 @@ const (
 	DoctorPath       = "/doctor"
 	SettingsPath     = "/settings"
 	DirectRetryPath  = "/direct/retry"
+	QuestionsPath    = "/questions"
 )
 
 // DrainRequest is the body of POST /cluster/drain.

@@ -9,11 +9,13 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/doctor"
 	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/registry"
 	"glimpse/registry/pause"
 )
@@ -74,6 +76,7 @@ func (a *Admin) ask(ctx context.Context, q question, needsOne bool) (r replies, 
 		defer cancel()
 		_ = a.DB.EndQuestion(ctx, id) // the nodes remove an expired question
 	}()
+	defer a.announceQuestion(ctx)()
 	for began := time.Now(); ; {
 		waited := time.Since(began)
 		r, working, err := a.readReplies(ctx, id, waited > noticeTime)
@@ -90,6 +93,24 @@ func (a *Admin) ask(ctx context.Context, q question, needsOne bool) (r replies, 
 			return r, err
 		}
 	}
+}
+
+// announceQuestion spares the command the seconds until a single node looks for questions by itself. The answer still
+// comes through the database, so a failure changes nothing.
+func (a *Admin) announceQuestion(ctx context.Context) (stop func()) {
+	c := a.owner.Config
+	if c.IsClustered() || !datadir.IsLocked(c.DataDir) {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var announcing sync.WaitGroup
+	announcing.Go(func() {
+		if node, err := opsapi.NewClient(c, opsapi.Credentials{}); err == nil {
+			defer node.Close()
+			_ = node.AnnounceQuestion(ctx)
+		}
+	})
+	return func() { cancel(); announcing.Wait() }
 }
 
 // readReplies also reports whether a silent node works on its answer. isLate says that the nodes had their time.

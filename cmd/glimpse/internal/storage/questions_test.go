@@ -3,6 +3,8 @@ package storage
 import (
 	"context"
 	"maps"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +15,8 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/registry"
 	"glimpse/registry/pause"
 )
@@ -108,5 +112,27 @@ func TestNodeAnswersFurtherQuestionsWithoutAttend(t *testing.T) {
 			answers, _ := a.DB.Answers(ctx, id)
 			return answers[a.owner.NodeID] != ""
 		})
+	}
+}
+
+func TestSingleNodeAnswersAnnouncedQuestionWithoutAttend(t *testing.T) {
+	a, _ := openForMove(t, t.TempDir(), t.TempDir())
+	ops := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == opsapi.QuestionsPath {
+			a.DB.NoteQuestion()
+		}
+	}))
+	defer ops.Close()
+	c := &a.owner.Config
+	c.Cluster.Label, c.DataDir, c.Listen.Ops = "", t.TempDir(), ops.Listener.Addr().String()
+	unlock, err := datadir.Lock(c.DataDir)
+	testkit.Must(t, err)
+	defer func() { testkit.Must(t, unlock()) }()
+	var answering sync.WaitGroup
+	answering.Go(func() { a.answerCommands(t.Context()) })
+	t.Cleanup(answering.Wait)
+	r, err := a.ask(t.Context(), question{Store: "new"}, true)
+	if err != nil || len(r.answers) != 1 {
+		t.Errorf("%+v, %v", r, err)
 	}
 }
