@@ -142,7 +142,7 @@ func checkImageCommands(s testService) {
 		s.user(line, 2, arch, twin)
 	}
 	s.user("image delete secret", 2, secret)
-	guarded := s.create(imageapi.Record{"name": "guarded", "protected": true, "owner": "customer", "visibility": "public"})
+	guarded := s.create(imageapi.Record{"name": "guarded", "protected": true, "owner": "customer"})
 	preview := s.user("image delete --dry-run guarded "+twin, 4,
 		"would delete "+twin+` (name "Arch:1", owner `, guarded+` (name "guarded", owner customer) is protected`)
 	if strings.Contains(preview, guarded) {

@@ -14,6 +14,8 @@ import (
 type Features struct {
 	Names        []string `json:"features"`
 	ImageSizeCap int64    `json:"image_size_cap"` // largest image in bytes; 0: unknown
+	// ImportPlugins says whether plugins change images during an import; nil: unknown.
+	ImportPlugins *bool `json:"import_plugins"`
 }
 
 // ChecksExpectedHash reports whether the service compares files with image.ExpectedHashProperty. A Glance stores the

@@ -31,6 +31,8 @@ type Image struct {
 	HashValue  *string `json:"os_hash_value"`
 	// UploadedHash is set if the store keeps other data than was uploaded. It has the form algorithm:hex.
 	UploadedHash string `json:"os_glance_uploaded_hash"`
+	// VerifiedHash is the value of image.VerifiedHashProperty.
+	VerifiedHash image.FileHash `json:"os_glance_verified_hash,omitempty"`
 	// Misnamed is set if a node has withheld the image; see image.MisnamedProperty.
 	Misnamed string `json:"os_glance_misnamed_file,omitempty"`
 	// Volumes is the value of image.VolumesProperty.
@@ -160,12 +162,20 @@ func (s *Session) ImportImage(ctx context.Context, id string, i Import) error {
 	return s.callJSON(ctx, request{method: "POST", base: s.Endpoint, path: imagePath(id) + "/import", json: body}, http.StatusAccepted, nil)
 }
 
-// LacksImportMethod reports whether the service lists its import methods, and this one is missing.
-func (s *Session) LacksImportMethod(ctx context.Context, name string) bool {
+// ListImportMethods returns nil if the service does not list them. It fails only if the service does not answer.
+func (s *Session) ListImportMethods(ctx context.Context) ([]string, error) {
 	var info map[string]struct{ Value []string }
 	err := s.callJSON(ctx, request{method: "GET", base: s.Endpoint, path: "/v2/info/import"}, http.StatusOK, &info)
-	methods, ok := info["import-methods"]
-	return err == nil && ok && !slices.Contains(methods.Value, name)
+	if CodeOf(err) != Unreachable {
+		err = nil
+	}
+	return info["import-methods"].Value, err
+}
+
+// LacksImportMethod reports whether the service lists its import methods, and this one is missing.
+func (s *Session) LacksImportMethod(ctx context.Context, name string) bool {
+	methods, _ := s.ListImportMethods(ctx) // the import then shows the fault
+	return methods != nil && !slices.Contains(methods, name)
 }
 
 // Task is an import task.

@@ -5,6 +5,7 @@
 //
 // Request prepares a vendor's file for the push. It compares the file with an expected hash, and looks for an image of the same
 // file. Then the package unpack identifies and unpacks the file. Downloads and unpacked disks are temporary files without a name.
+// A disk from a URL always passes the import plugins of the cloud, or the push warns (plugins.go).
 //
 // With Replaces, the image is a build of the package swap (build.go). It stays hidden until all checks have passed, and takes
 // the access of the build that it replaces (access.go).

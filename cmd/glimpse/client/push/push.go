@@ -163,7 +163,8 @@ func (c Config) deleteImage(ctx context.Context, id string) error {
 
 func (c Config) storeData(ctx context.Context, id string, n imageapi.Node) (m imageapi.Image, hashAlgo string, err error) {
 	if c.URL == "" {
-		return c.uploadOnce(ctx, id, n)
+		m, hashAlgo, err = c.uploadOnce(ctx, id, n)
+		return m, hashAlgo, c.adviseImport(ctx, err)
 	}
 	m, err = c.importData(ctx, id, imageapi.Import{Method: "web-download", URL: c.URL, Stores: c.Stores, CheckedName: c.checkedName})
 	return m, "", err
@@ -255,6 +256,9 @@ func (c Config) finishUpload(ctx context.Context, id, expected string, uploadErr
 		return m, "", uploadErr
 	}
 	if c.stages() {
+		if m.Size != nil && *m.Size != sent { // after a conversion, the record has another size
+			return m, "", imageapi.Errorf(imageapi.WrongData, "the service has staged %d of %d bytes", *m.Size, sent)
+		}
 		if m, err = c.importData(ctx, id, imageapi.Import{Method: "glance-direct", Stores: c.Stores}); err != nil {
 			return m, "", adviseOnUpload(err, "active", digest)
 		}
@@ -269,7 +273,8 @@ func (c Config) finishUpload(ctx context.Context, id, expected string, uploadErr
 // verifyHash compares the image's record with the data that was sent. It returns the algorithm of the hash.
 func (c Config) verifyHash(m imageapi.Image, sent int64, digest []byte) (string, error) {
 	p := imageapi.NewVerifier(m)
-	if m.IsConverted(c.Attributes["disk_format"]) {
+	format, hasFormat := c.Attributes["disk_format"].(string)
+	if m.IsConverted(format) || c.stages() && hasFormat && m.DiskFormat != nil && *m.DiskFormat != format {
 		p = imageapi.NewUploadVerifier(m)
 	} else if m.Size == nil || *m.Size != sent {
 		return "", imageapi.Errorf(imageapi.WrongData, "the size in the image's record differs from the %d bytes that were sent", sent)

@@ -37,6 +37,8 @@ type Request struct {
 	builds  swap.Builds     // as last read
 	resumed string          // id of the unfinished build that this push continues
 	report  Report
+
+	needsUEFI bool // says the OVA that the push has unpacked
 }
 
 // Result describes the image of a Request.
@@ -162,14 +164,18 @@ func (r *Request) pushFile(ctx context.Context, f localFile) (result Result, err
 	if r.URL != "" && len(r.Stores) == 1 {
 		r.Store, r.Stores = r.Stores[0], nil
 	}
+	r.warnOfArchive(f.reader())
+	isDownloadedDisk := r.URL != "" && r.isDisk(f, result.Unpacked)
 	r.URL, r.Stream, r.File, r.Size = "", nil, f, f.Size()
 	run := r.Run
 	if head, _ := readHead(f.reader()); r.isKernelLikeDisk(head) { // the upload reports a file that can't be read
 		run = r.runForKernel
+	} else if isDownloadedDisk {
+		run = func(ctx context.Context) (imageapi.Image, string, error) { return r.runWithPlugins(ctx, f) }
 	}
 	upload := func(ctx context.Context) (imageapi.Image, string, error) {
 		r.BeginStep("pushing", f.Size())
-		return run(ctx)
+		return r.runWithFirmware(ctx, run)
 	}
 	hashData := func() (image.FileHash, error) {
 		sum := sha512.New()

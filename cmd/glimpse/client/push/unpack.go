@@ -47,6 +47,7 @@ func (r *Request) unpack(ctx context.Context, f *localFile) (format string, err 
 	}
 	o := r.unpackOptions(f.Size())
 	o.DiskSize = cmp.Or(features.ImageSizeCap, defaultSizeCap)
+	o.FoundUEFI = func() { r.needsUEFI = true }
 	var saved localFile
 	err = unpack.Extract(ctx, f, o, func(disk unpack.Disk) (err error) {
 		r.BeginStep("unpacking", -1)

@@ -89,11 +89,12 @@ func (r *Request) importURL(ctx context.Context, format string) (Result, error) 
 		run = r.runForKernel
 	}
 	m, _, err := r.createOrResume(ctx, run, func() (image.FileHash, error) { return r.Expected, nil })
-	if err == nil {
+	if err = r.markMirrorFault(ctx, err); err == nil {
 		err = r.confirmCheck(ctx, m.ID, false)
 	}
 	result := Result{Image: m, Imported: true}
 	if err == nil {
+		r.warnOfImportedArchive(ctx, m, format)
 		result.Warning, err = r.confirmWhole(ctx, m, inspect.NewTables())
 	}
 	return result, markPartial(r.markMismatch(err))

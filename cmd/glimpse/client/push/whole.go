@@ -94,8 +94,11 @@ func (r *Request) pushStream(ctx context.Context) (result Result, err error) {
 	if r.mayBePartial() {
 		r.Stream = &wholeStream{from: r.Stream, tables: tables}
 	}
+	var start streamStart
+	r.Stream = io.TeeReader(r.Stream, &start)
 	r.BeginStep("pushing", -1)
 	if result.Image, result.Proof, err = r.createOrResume(ctx, r.Run, nil); err == nil {
+		r.warnOfArchive(start.reader())
 		result.Warning, err = r.confirmWhole(ctx, result.Image, tables)
 	}
 	return result, markPartial(err)
