@@ -125,7 +125,7 @@ func (r *request) noteArrival() {
 	if request == "" || !r.sendsImage() {
 		return
 	}
-	escaped, _ := parseUploadPath(r.server.normalizePath(r.http))
+	escaped, _ := r.uploadTarget()
 	id, errID := url.PathUnescape(escaped)
 	size, errSize := r.declaredSize()
 	if errID != nil || errSize != nil {

@@ -29,6 +29,8 @@ var transferKinds = map[string]string{
 	"GET /glimpse/v1/images/{id}/blocks":       history.Blocks,
 	"PUT /v2/images/{id}/file":                 history.Upload,
 	"PUT /v2/images/{id}/stage":                history.Upload,
+	"PUT /glimpse/v1/images/{id}/file.zst":     history.Upload,
+	"PUT /glimpse/v1/images/{id}/stage.zst":    history.Upload,
 	"PUT /glimpse/v1/images/{id}/parts":        history.Upload,
 	"PUT /glimpse/v1/images/{id}/parts/{part}": history.Upload,
 }
@@ -41,7 +43,7 @@ func (r *request) beginTransfer() {
 	id, _ := r.http.UserValue("id").(string)
 	kind := transferKinds[r.route]
 	if r.route == forwardedRoute && r.sendsImage() {
-		id, _ = parseUploadPath(r.server.normalizePath(r.http))
+		id, _ = r.uploadTarget()
 		kind = history.Upload
 	}
 	if kind == "" && r.readsRecords() {

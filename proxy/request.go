@@ -11,6 +11,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/clientconn"
 	"glimpse/proxy/clientwatch"
+	"glimpse/proxy/compression"
 	"glimpse/proxy/history"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/notifications"
@@ -56,9 +57,10 @@ type request struct {
 	compressible   *chunk.Object                 // see allowCompression
 	audited        *notifications.AuditedRequest // nil: the request is not audited, or not authenticated yet
 
-	uploadBody    *clientconn.Reader // request body of an upload
-	bodyRead      bool               // true: the JSON body was read as far as possible
-	bodyMayFollow bool               // true: the client may send a body although the server has refused it
+	uploadBody    *clientconn.Reader  // request body of an upload
+	decoder       *compression.Upload // see withDecoder
+	bodyRead      bool                // true: the JSON body was read as far as possible
+	bodyMayFollow bool                // true: the client may send a body although the server has refused it
 }
 
 // pathParam returns a part of the path without escapes.

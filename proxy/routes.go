@@ -108,6 +108,8 @@ func (s *Server) newRouter() *router.Router {
 	s.addHostRoutes(r)
 	get("/glimpse/v1/features", listFeatures)
 	get("/glimpse/v1/images/{id}/manifest", getManifest)
+	add("PUT", "/glimpse/v1/images/{id}/file.zst", withDecoder(uploadImage))
+	add("PUT", "/glimpse/v1/images/{id}/stage.zst", withDecoder(stageImage))
 	add("PUT", "/glimpse/v1/images/{id}/parts", cancelOnDisconnect(uploadFirstPart))
 	add("PUT", "/glimpse/v1/images/{id}/parts/{part}", cancelOnDisconnect(uploadPart))
 	get("/glimpse/v1/images/{id}/link", getLink)
@@ -127,11 +129,13 @@ func (s *Server) routeAdders(r *router.Router) (add func(method, path string, fn
 	return add, get
 }
 
-// addHostRoutes adds the requests of compute hosts and of glimpse pull. All nodes answer them.
+// addHostRoutes adds the requests of compute hosts, glimpse pull and glimpse push. All nodes answer them.
 func (s *Server) addHostRoutes(r *router.Router) {
 	add, get := s.routeAdders(r)
 	get("/glimpse/v1/nodes", listNodes)
 	get("/glimpse/v1/direct-targets", listDirectTargets)
+	get("/glimpse/v1/uploads", listUploadCodings)
+	get("/glimpse/v1/uploads/{key}", getUploadProgress)
 	add("GET", "/glimpse/v1/images/{id}/raw", rejectBody(downloadDisk))
 	add("HEAD", "/glimpse/v1/images/{id}/raw", rejectBody(downloadDisk))
 	add("GET", "/glimpse/v1/images/{id}/blocks", rejectBody(getBlocks))

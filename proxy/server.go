@@ -149,6 +149,8 @@ type Config struct {
 	OnLink func(notifications.Link) // called for each link that the server makes; may be nil
 	// Compression compresses downloads. nil: no download is compressed.
 	Compression *compression.Service
+	// Uploads has the compressed uploads. nil: the node knows only its own ones.
+	Uploads *compression.Uploads
 
 	Observe func(route string, code int, took time.Duration) // records metrics; may be nil
 	// New calls OnRoute for each route. The wait of a download includes that for its redirect. All three may be nil.
@@ -216,6 +218,7 @@ func New(c Config) (*Server, error) {
 	if c.Links == nil {
 		c.Links = func() links.Options { return links.Options{} }
 	}
+	c.Uploads = cmp.Or(c.Uploads, compression.NewUploads(c.NodeID, nil))
 	if c.OutOfService == nil {
 		c.OutOfService = func() string { return "" }
 	}

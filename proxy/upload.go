@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"glimpse/proxy/clientconn"
+	"glimpse/proxy/compression"
 	"glimpse/proxy/importing"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
@@ -67,11 +68,19 @@ func (r *request) checkImageData(rule string) (m image.Image, size int64, err er
 
 const imageSizeHeader = "X-Openstack-Image-Size"
 
-// declaredSize returns Content-Length or, for a chunked body, X-OpenStack-Image-Size. It is -1 without both.
+// declaredSize returns Content-Length or, for a chunked or compressed body, X-OpenStack-Image-Size. It is -1 without
+// both.
 func (r *request) declaredSize() (int64, error) {
 	size := int64(r.http.Request.Header.ContentLength())
 	if size == -2 { // the request has no body
 		size = 0
+	}
+	if r.isCompressed() {
+		//mutate:false TestDamagedCompressedUploadActivatesNothing
+		if size == 0 {
+			return 0, image.Errorf(image.Invalid, "A compressed upload needs a body.")
+		}
+		size = -1
 	}
 	h := r.header(imageSizeHeader)
 	if h == "" {
@@ -100,8 +109,13 @@ func (r *request) receiveBody(m image.Image, size int64, target string, store st
 }
 
 // openUploadBody returns the body of the request, and lets the history see its bytes and its waits.
+// A compressed body is decoded first, so that all limits count the bytes of the image.
 func (r *request) openUploadBody(stream io.Reader) *clientconn.Reader {
 	size := int64(r.http.Request.Header.ContentLength())
+	if r.isCompressed() {
+		decoded, _ := r.declaredSize() // the handler has checked it
+		stream, size = compression.Decode(stream, decoded, r.decoder), -1
+	}
 	r.uploadBody = r.server.bodies.NewReader(r.http.Conn(), stream, size, r.caller.ProjectID, r.transfer.Meter())
 	r.transfer.CountWith(&r.uploadBody.Received)
 	return r.uploadBody
@@ -166,7 +180,7 @@ func (r *request) sendsImage() bool {
 	if !r.http.IsPut() || r.http.RequestBodyStream() == nil {
 		return false
 	}
-	_, part := parseUploadPath(r.server.normalizePath(r.http))
+	_, part := r.uploadTarget()
 	return part == "file" || part == "stage"
 }
 
@@ -208,7 +222,7 @@ func (r *request) beginForwardedUpload() error {
 	if err != nil {
 		return err
 	}
-	id, _ := parseUploadPath(r.server.normalizePath(r.http))
+	id, _ := r.uploadTarget()
 	return r.server.cfg.Upstream.BeginUpload(r.ctx, id, r.uploadRequest(size))
 }
 

@@ -352,7 +352,7 @@ func uploadPart(r *request) error {
 		return err
 	}
 	n, err := strconv.ParseInt(raw, 10, 64)
-	length := int64(r.http.Request.Header.ContentLength())
+	length, _ := r.declaredSize() // no part has the size 0
 	stream := r.http.RequestBodyStream()
 	if err != nil || n < 1 || b.partLength(n) == 0 || length != b.partLength(n) || stream == nil {
 		return image.Errorf(image.Invalid, "The image has no such part, or the part has another size.")

@@ -47,6 +47,12 @@ func (s *Server) newUpstreamHandler() fasthttp.RequestHandler {
 		if err := r.awaitUpstream(); err != nil {
 			return err
 		}
+		if r.isCompressed() {
+			if unknown != nil { // only known callers get the memory of a decoder
+				return unknown
+			}
+			return withDecoder(forwardChange)(r)
+		}
 		if unknown == nil {
 			r.noteUpstreamRecord()
 		}
@@ -238,6 +244,12 @@ func (r *request) forwardDownload(file *upstream.File) error {
 	if body != nil {
 		defer body.reader.Stop()
 		q.Body, q.Size = body, max(-1, int64(r.http.Request.Header.ContentLength()))
+	}
+	if body != nil && r.isCompressed() { // the upstream service gets an ordinary upload
+		id, part := r.uploadTarget()
+		q.Target = "/v2/images/" + id + "/" + part
+		q.Size, _ = r.declaredSize() // beginForwardedUpload has checked it
+		q.Header.Del("Content-Encoding")
 	}
 	// The body of the response is sent after the handler has returned.
 	ctx, cancel := context.WithCancel(r.traceCtx)

@@ -29,29 +29,45 @@ func OfferZstd(h http.Header) {
 // the check of the whole stream. Other responses stay as they are.
 func Decompress(resp *http.Response, size int64) {
 	if resp.Header.Get("Content-Encoding") == "zstd" {
-		resp.Body, resp.ContentLength = &decompressedBody{ReadCloser: resp.Body, left: size}, size
+		resp.Body, resp.ContentLength = decompressedBody{NewDecoder(resp.Body, size, maxWindow), resp.Body}, size
 	}
 }
 
 type decompressedBody struct {
-	io.ReadCloser
-	decoder *zstd.Decoder // has no goroutine, so it needs no Close
-	left    int64
-	err     error
+	io.Reader
+	io.Closer
 }
 
-func (b *decompressedBody) Read(p []byte) (n int, _ error) {
-	if b.decoder == nil && b.err == nil {
-		b.decoder, b.err = zstd.NewReader(b.ReadCloser, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
+// NewDecoder returns the content of a zstd stream, which must have size bytes unless size is -1. The last bytes of
+// such content follow only after the check of the whole stream. window limits the memory.
+func NewDecoder(stream io.Reader, size int64, window uint64) io.Reader {
+	return &decoder{stream: stream, window: window, left: size}
+}
+
+type decoder struct {
+	stream io.Reader
+	window uint64
+	zstd   *zstd.Decoder // has no goroutine, so it needs no Close
+	left   int64         // -1: unknown
+	err    error
+}
+
+func (b *decoder) Read(p []byte) (n int, _ error) {
+	if b.zstd == nil && b.err == nil {
+		b.zstd, b.err = zstd.NewReader(b.stream, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(b.window))
 	}
 	if b.err != nil {
 		return 0, b.err
 	}
-	n, b.err = b.decoder.Read(p[:min(int64(len(p)), b.left)])
+	if b.left < 0 {
+		n, b.err = b.zstd.Read(p)
+		return n, b.err
+	}
+	n, b.err = b.zstd.Read(p[:min(int64(len(p)), b.left)])
 	b.left -= int64(n)
 	if b.left == 0 && b.err == nil {
 		var more int
-		if more, b.err = io.ReadFull(b.decoder, make([]byte, 1)); more > 0 {
+		if more, b.err = io.ReadFull(b.zstd, make([]byte, 1)); more > 0 {
 			b.err = errors.New("the compressed data is too long")
 		}
 	}

@@ -40,6 +40,8 @@ var (
 	CallReads = declare(Call{
 		path: PathPrefix + "reads", extraBytes: MaxQuestion, ownSlots: func(c ServerConfig) int { return c.MaxCalls },
 	})
+	// Clients ask for the progress of their uploads, which must not delay the invalidation of records either.
+	CallProgress = declare(Call{path: PathPrefix + "progress", ownSlots: func(c ServerConfig) int { return c.MaxCalls }})
 	// A transaction may wait for locks.
 	CallDelegate = declare(Call{path: PathPrefix + "delegate", extraBytes: MaxQuestion, longAnswer: true, ownSlots: func(c ServerConfig) int { return c.MaxCalls }})
 

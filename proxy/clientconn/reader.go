@@ -92,6 +92,9 @@ func (b *Reader) checkEnd() error {
 }
 
 func (b *Reader) readError(err error) error {
+	if _, isDamaged := errors.AsType[*image.Error](err); isDamaged { // a decoder refuses what has arrived
+		return err
+	}
 	b.failed = !b.interrupted.Load()
 	switch {
 	case b.tooManyPaused.Load():

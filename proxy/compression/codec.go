@@ -58,13 +58,13 @@ var zstdCodec = codec{
 		return binary.LittleEndian.AppendUint32(b, uint32(binary.BigEndian.Uint64(sum.Sum(nil))))
 	},
 	newSum:     func() savableHash { return xxhash.New() },
-	newEncoder: newZstdEncoder,
+	newEncoder: func() (encoder, error) { return newZstdEncoder(zstd.WithWindowSize(1 << zstdWindowLog)) },
 }
 
 // newZstdEncoder returns the blocks of a frame. They are valid in the middle of another frame, because this library never
 // relies on the repeat offsets with which a frame begins; TestBlocksAreIndependent guards that.
-func newZstdEncoder() (encoder, error) {
-	e, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<zstdWindowLog), zstd.WithEncoderCRC(false))
+func newZstdEncoder(options ...zstd.EOption) (encoder, error) {
+	e, err := zstd.NewWriter(nil, append(options, zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false))...)
 	return func(b, data []byte) ([]byte, error) {
 		start := len(b)
 		b = e.EncodeAll(data, b)
@@ -77,9 +77,12 @@ func newZstdEncoder() (encoder, error) {
 	}, err
 }
 
+// typeRLE is the type of a zstd block that repeats one byte.
+const typeRLE = 1
+
 // unmarkLastBlock lets further blocks follow those of a zstd frame.
 func unmarkLastBlock(blocks []byte) error {
-	const headerBytes, lastBlock, typeRLE = 3, 1, 1
+	const headerBytes, lastBlock = 3, 1
 	for at := 0; at+headerBytes <= len(blocks); {
 		header := int(blocks[at]) | int(blocks[at+1])<<8 | int(blocks[at+2])<<16
 		if header&lastBlock != 0 {

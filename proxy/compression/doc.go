@@ -1,4 +1,5 @@
-// Package compression sends image data in the content codings zstd and gzip.
+// Package compression sends image data in the content codings zstd and gzip. It also has both ends of a compressed
+// upload: the frame that a client builds (frame.go), and the decoder and the progress on a node (uploads.go).
 //
 // A Body is a filter over the ordinary body of a download (body.go). All data passes through it, with the checks of the
 // cache. For each chunk, the filter sends the compressed form from the cache instead of the data. A job makes a missing form,
@@ -24,5 +25,5 @@
 //
 // Data that may be lost: every form, at any time. A later download makes it again.
 //
-// No other lock is taken under Service.mu or checkpoint.mu.
+// No other lock is taken under Service.mu, Uploads.mu or checkpoint.mu.
 package compression

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/cluster/transport"
 	"glimpse/proxy/compression"
 	"glimpse/proxy/tally"
 
@@ -39,6 +40,22 @@ func (n *Node) openCompression() (err error) {
 		n.onClose(func(context.Context) error { n.compression.Close(); return nil })
 	}
 	return err
+}
+
+// openUploads creates the list of compressed uploads, which the other nodes can ask.
+func (n *Node) openUploads() *compression.Uploads {
+	if n.cluster == nil {
+		return nil
+	}
+	uploads := compression.NewUploads(n.id, uploadPeers{n.cluster})
+	n.cluster.handle(transport.CallProgress, uploads.Answer)
+	return uploads
+}
+
+type uploadPeers struct{ *clusterNode }
+
+func (p uploadPeers) Ask(ctx context.Context, node string, question []byte) ([]byte, error) {
+	return p.ask(ctx, node, transport.CallProgress, question)
 }
 
 // OpenResident reads data that the cache has or is fetching.

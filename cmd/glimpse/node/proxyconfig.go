@@ -47,6 +47,7 @@ func (n *Node) newAPIConfig(ctx context.Context, auth identity.Authenticator) (p
 		//mutate:replace TestConfiguredLimitsRefuseRequests c.API.ImageLimits() => config.Default().API.ImageLimits()
 		Limits: c.API.ImageLimits(), HashAlgo: c.API.HashingAlgorithm, Log: n.log,
 		TrustedProxies: trustedProxies(c), Direct: n.openDirect(), Compression: n.compression.Service,
+		Uploads:      n.openUploads(),
 		Audit:        n.notifier.onRequest(c.Notifications.Audit, n.health.keystone, n.log),
 		OutOfService: n.health.outOfService, StandsAside: n.aside.check, OnDownload: n.notifier.onDownload(),
 		LeavesBalancer: n.aside.leavesBalancer, HostReports: &n.hostReports, Catalog: catalogOf(auth),

@@ -62,7 +62,7 @@ var allowed = map[string][]string{
 	"proxy/holdback":            {"registry/image", "cachestore/chunk"},
 	"proxy/hostreport":          {},
 	"proxy/tally":               {},
-	"proxy/compression":         {"proxy/tally", "cachestore/chunk", "cachestore/blake3"},
+	"proxy/compression":         {"proxy/tally", "cachestore/chunk", "cachestore/blake3", "backends/httpread", "registry/image"},
 	"proxy/spool":               {"cachestore/vfs"},
 	"proxy/hashing":             {"proxy/holdback", "proxy/origin", "proxy/spool", "registry", "registry/image", "cachestore/chunk", "cachestore/blake3", "backends"},
 	"proxy/origin":              {"registry", "registry/image", "cachestore/chunk", "cachestore/blake3", "backends"},

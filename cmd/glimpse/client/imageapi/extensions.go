@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -24,8 +25,11 @@ func MayLackExtension(err error) bool {
 		status == http.StatusMethodNotAllowed || status == http.StatusExpectationFailed
 }
 
-// isDropped reports whether the server has closed the connection without an answer.
-func isDropped(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) }
+// isDropped reports whether the server has closed the connection without an answer. The HTTP client then closes its end,
+// and may report a failed write of the body.
+func isDropped(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed)
+}
 
 // refusesExtension reports whether a request for an extension has not reached its handler. Nodes send a request id.
 func refusesExtension(r *http.Response) bool {

@@ -101,22 +101,37 @@ func (s *Session) StageData(ctx context.Context, base, id string, begin func() (
 // UploadPartSize is the size of each part of an upload in parts, except the last one.
 const UploadPartSize = 4 << 20
 
-// UploadFirstPart begins an upload in parts, which only Glimpse supports, and returns after the image was stored. key is
-// a random text for all its parts. begin is that of UploadData. size is the size of the image.
-func (s *Session) UploadFirstPart(ctx context.Context, base, id, key, store string, begin func() (io.Reader, error), size int64) error {
-	h := http.Header{"X-Glimpse-Upload": {key}, "X-Glimpse-Image-Size": {strconv.FormatInt(size, 10)}}
-	h.Set("Expect", "100-continue") // a service without the extension then gets no data
-	if store != "" {
-		h["X-Image-Meta-Store"] = []string{store}
+// Part is the body of a request of an upload in parts.
+type Part struct {
+	Begin       func() (io.Reader, error) // as in UploadData
+	Size        int64                     // of the body
+	DecodedSize int64                     // of the part; the body is a zstd frame if Size is smaller
+}
+
+func (p Part) newRequest(base, path, key string) request {
+	h := http.Header{"X-Glimpse-Upload": {key}}
+	if p.Size < p.DecodedSize {
+		h.Set("Content-Encoding", "zstd")
+		h.Set(decodedSizeHeader, strconv.FormatInt(p.DecodedSize, 10))
 	}
-	return s.sendBody(ctx, request{
-		base: base, path: partsPath(id), header: h, newUpload: begin, size: min(size, UploadPartSize),
-	})
+	return request{base: base, path: path, header: h, newUpload: p.Begin, size: p.Size}
+}
+
+// UploadFirstPart begins an upload in parts, which only Glimpse supports, and returns after the image was stored. key is
+// a random text for all its parts. size is the size of the image.
+func (s *Session) UploadFirstPart(ctx context.Context, base, id, key, store string, first Part, size int64) error {
+	q := first.newRequest(base, partsPath(id), key)
+	q.header.Set("X-Glimpse-Image-Size", strconv.FormatInt(size, 10))
+	q.header.Set("Expect", "100-continue") // a service without the extension then gets no data
+	if store != "" {
+		q.header.Set("X-Image-Meta-Store", store)
+	}
+	return s.sendBody(ctx, q)
 }
 
 // UploadPart sends a further part while UploadFirstPart runs. It may be repeated.
-func (s *Session) UploadPart(ctx context.Context, base, id, key string, part int64, begin func() (io.Reader, error), size int64) error {
-	return s.sendBody(ctx, request{base: base, path: partsPath(id) + "/" + strconv.FormatInt(part, 10), header: http.Header{"X-Glimpse-Upload": {key}}, newUpload: begin, size: size})
+func (s *Session) UploadPart(ctx context.Context, base, id, key string, number int64, p Part) error {
+	return s.sendBody(ctx, p.newRequest(base, partsPath(id)+"/"+strconv.FormatInt(number, 10), key))
 }
 
 func partsPath(id string) string { return "/glimpse/v1/images/" + url.PathEscape(id) + "/parts" }

@@ -50,6 +50,7 @@ type Session struct {
 	obstacle error // see NodeObstacle
 
 	slowNodes sync.Map // has the addresses for which isSlow is true
+	zstdNodes sync.Map // has the known results of AcceptsZstd, by the address
 
 	hasAdminRole bool // of the token; false if Keystone was not asked
 }

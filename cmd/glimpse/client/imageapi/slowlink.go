@@ -20,6 +20,10 @@ const (
 	minRest = 8 << 20
 )
 
+func isSlowRate(bytes int64, waited time.Duration) bool {
+	return float64(bytes) < slowRate*waited.Seconds()
+}
+
 // isSlow reports whether a node can compress, and the link to it was slow.
 func (s *Session) isSlow(base string) bool {
 	_, slow := s.slowNodes.Load(base)
@@ -83,7 +87,7 @@ func (b *measuredBody) Read(p []byte) (int, error) {
 	if b.waited < measuredWait {
 		return n, err
 	}
-	b.slow = float64(b.received) < slowRate*b.waited.Seconds()
+	b.slow = isSlowRate(b.received, b.waited)
 	b.waited, b.received = 0, 0
 	if !b.slow {
 		return n, err

@@ -38,6 +38,7 @@ type uploadBody struct {
 	hash     hash.Hash
 	count    int64 // bytes read so far
 	started  bool
+	reading  bool // a read waits for the file, and the timer stands still
 	complete bool // everything was read
 	closed   bool // no further reads are allowed
 }
@@ -82,7 +83,7 @@ func (c Config) newBody(ctx context.Context, id string, stream io.Reader, stop c
 func (b *uploadBody) Read(p []byte) (int, error) {
 	b.mu.Lock()
 	b.timer.Stop() // a slow file is not a stalled transfer
-	b.started = true
+	b.started, b.reading = true, true
 	closed := b.closed
 	b.mu.Unlock()
 	if closed {
@@ -107,19 +108,56 @@ func (b *uploadBody) add(p []byte, err error) error {
 	b.reports.Add(1)
 	b.hash.Write(p)
 	b.count += int64(len(p))
-	b.complete = b.count == b.expected || b.expected < 0 && errors.Is(err, io.EOF)
-	wait := b.config.StallTimeout
-	if b.complete || err != nil {
-		wait = max(wait, answerTimeout)
-	}
-	b.timer.Reset(wait)
-	if errors.Is(err, io.EOF) && b.count < b.expected {
+	b.complete = b.count == b.expected || b.expected < 0 && isEnd(err)
+	b.reading = false
+	b.resetTimerLocked(b.complete || err != nil)
+	if isEnd(err) && b.count < b.expected {
 		err = errTruncated
 	}
-	if err != nil && !errors.Is(err, io.EOF) {
+	if err != nil && !isEnd(err) {
 		err = imageapi.Wrap(imageapi.Failed, err, "can't read the file")
 	}
 	return err
+}
+
+// isEnd reports whether a reader has ended well. The error of a failed download can wrap io.EOF.
+func isEnd(err error) bool {
+	//mutate:replace TestFailedStreamEndsNoFrame err == io.EOF => errors.Is(err, io.EOF)
+	return err == io.EOF //nolint:errorlint // see above
+}
+
+func (b *uploadBody) resetTimerLocked(awaitsAnswer bool) {
+	wait := b.config.StallTimeout
+	if awaitsAnswer {
+		wait = max(wait, answerTimeout)
+	}
+	b.timer.Reset(wait)
+}
+
+// noteMove delays the stall timer, because data of earlier reads moves on.
+func (b *uploadBody) noteMove() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.closed && !b.reading {
+		b.resetTimerLocked(b.complete)
+	}
+}
+
+// watch returns a reader for the HTTP client with data that was read from b earlier.
+func (b *uploadBody) watch(data io.Reader) io.Reader { return &watchedReader{data: data, body: b} }
+
+type watchedReader struct {
+	data  io.Reader
+	body  *uploadBody
+	noted time.Time
+}
+
+func (r *watchedReader) Read(p []byte) (int, error) {
+	if time.Since(r.noted) > r.body.config.StallTimeout/16 { // not each time, because the hash holds the lock
+		r.noted = time.Now()
+		r.body.noteMove()
+	}
+	return r.data.Read(p)
 }
 
 // close prevents further reads, so that the fields and the progress don't change any more. It reports whether a read had begun.

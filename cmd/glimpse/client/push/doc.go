@@ -10,8 +10,13 @@
 // With Replaces, the image is a build of the package swap (build.go). It stays hidden until all checks have passed, and takes
 // the access of the build that it replaces (access.go).
 //
+// Data travels as zstd, unless the link is fast or the file does not shrink (compress.go). Zeros always shrink, so the
+// push follows the progress of the node (window.go).
+//
 // Guarantees:
 //
+//   - A service without compressed uploads gets plain data, also behind the same load balancer. The push keeps the
+//     start of a stream until a node has confirmed the compressed upload.
 //   - A file with another hash than expected leaves no image. The client checks by itself unless the service says that it does.
 //   - With Replaces, a withdrawn file is not shown again. An image that exists never gets wider access (existing.go).
 //   - An empty source leaves no image, unless the user has asked for an image without data. Neither does a file whose

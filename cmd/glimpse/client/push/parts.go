@@ -1,10 +1,12 @@
 package push
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha512"
 	"errors"
 	"io"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,6 +35,9 @@ type partsUpload struct {
 	next    atomic.Int64  // next part to send
 	ended   chan struct{} // closed when the first request has ended
 	digest  []byte        // SHA-512 hash of the file
+
+	compresses bool // parts are compressed while the link is slow
+	link       imageapi.UploadLink
 
 	offered   atomic.Int64 // size of the parts that were sent to their end at least once
 	isRefused atomic.Bool  // the node has refused the only copy of a part
@@ -77,6 +82,7 @@ func (c Config) uploadParts(ctx context.Context, id string, n imageapi.Node) (*p
 	u := &partsUpload{Config: c, node: n, id: id, key: uuid.New().String(), ended: make(chan struct{})}
 	u.next.Store(1)
 	u.timer = c.newStallTimer(ctx, id, u.isComplete, cancel)
+	u.compresses = c.mayCompress(ctx, n)
 
 	g, gctx := errgroup.WithContext(ctx)
 	accepted, accept := context.WithCancel(gctx) // ends when the node requests the first part
@@ -112,14 +118,19 @@ func (c Config) uploadParts(ctx context.Context, id string, n imageapi.Node) (*p
 }
 
 // acceptsPlainUpload reports whether the upload in parts has failed with err, and an ordinary upload may follow.
-func (c Config) acceptsPlainUpload(ctx context.Context, id string, err error) bool {
+func (u *partsUpload) acceptsPlainUpload(ctx context.Context, err error) bool {
 	if errors.Is(err, errPartsSpread) {
-		c.warn("the parts of the file did not reach the same node, so the upload begins again with one connection")
-		return c.Attributes["id"] != nil && c.awaitQueued(ctx, id) // otherwise a new image needs no wait
+		u.warn("the parts of the file did not reach the same node, so the upload begins again with one connection")
+		return u.Attributes["id"] != nil && u.awaitQueued(ctx, u.id) // otherwise a new image needs no wait
 	}
-	if !imageapi.MayLackExtension(err) {
-		return false
+	// A node in front of another service passes parts on, and that service may refuse compressed ones.
+	if u.compresses && imageapi.StatusOf(err) == http.StatusBadRequest && !u.mayHaveArrived() {
+		return u.awaitQueued(ctx, u.id)
 	}
+	return imageapi.MayLackExtension(err) && u.isQueued(ctx, u.id)
+}
+
+func (c Config) isQueued(ctx context.Context, id string) bool {
 	m, err := c.Session.ShowImage(ctx, id)
 	return err == nil && m.Status == "queued"
 }
@@ -130,7 +141,7 @@ func (c Config) awaitQueued(ctx context.Context, id string) bool {
 	defer cancel()
 	for {
 		m, err := c.Session.ShowImage(ctx, id)
-		if err != nil || m.Status != "saving" || pause.For(ctx, firstRetryDelay) != nil {
+		if err != nil || m.Status != "saving" && m.Status != "uploading" || pause.For(ctx, firstRetryDelay) != nil {
 			return err == nil && m.Status == "queued"
 		}
 	}
@@ -165,10 +176,10 @@ func (u *partsUpload) sendParts(ctx context.Context) error {
 			return nil
 		}
 		part := u.newPart(i, func() {}, func() {})
-		attempts := 0
+		attempts, began := 0, time.Now()
 		err := retryUnreachable(ctx, func() error {
 			attempts++
-			return u.Session.UploadPart(ctx, u.node.URL, u.id, u.key, i, part, u.partLength(i))
+			return u.Session.UploadPart(ctx, u.node.URL, u.id, u.key, i, part)
 		})
 		if attempts == 1 && imageapi.StatusOf(err) != 0 && imageapi.CodeOf(err) != imageapi.Unreachable {
 			u.isRefused.Store(true)
@@ -178,6 +189,9 @@ func (u *partsUpload) sendParts(ctx context.Context) error {
 		}
 		if err != nil {
 			return err
+		}
+		if part.Size >= part.DecodedSize/maxRatio { // the time of a smaller body is only latency
+			u.link.Measure(part.Size, time.Since(began)/time.Duration(u.Streams))
 		}
 	}
 	return context.Cause(ctx)
@@ -199,27 +213,34 @@ func (u *partsUpload) partLength(i int64) int64 {
 	return min(u.Size-i*imageapi.UploadPartSize, imageapi.UploadPartSize)
 }
 
-// newPart returns a function for the data of a part. begin is called before the first read, and end after the last one.
-func (u *partsUpload) newPart(i int64, begin, end func()) func() (io.Reader, error) {
+// newPart returns the body for a part. begin is called before the first read, and end after the last one.
+func (u *partsUpload) newPart(i int64, begin, end func()) imageapi.Part {
 	var last *partReader
 	size := u.partLength(i)
 	whole := sync.OnceFunc(func() { u.offered.Add(size); end() })
-	return func() (io.Reader, error) {
+	body := io.NewSectionReader(u.File, i*imageapi.UploadPartSize, size)
+	if u.compresses && !u.link.IsFast() {
+		if frame := compressPart(body); frame != nil {
+			body = io.NewSectionReader(bytes.NewReader(frame), 0, int64(len(frame)))
+		}
+	}
+	return imageapi.Part{Size: body.Size(), DecodedSize: size, Begin: func() (io.Reader, error) {
 		if last != nil {
 			last.discard()
 		}
-		data := io.NewSectionReader(u.File, i*imageapi.UploadPartSize, size)
-		last = &partReader{upload: u, begin: begin, end: whole, size: size, data: data}
+		data := io.NewSectionReader(body, 0, body.Size())
+		last = &partReader{upload: u, begin: begin, end: whole, size: body.Size(), decodedSize: size, data: data}
 		return last, nil
-	}
+	}}
 }
 
 // partReader counts the data that the HTTP client reads, also after the end of its request.
 type partReader struct {
-	upload     *partsUpload
-	begin, end func()
-	data       io.Reader
-	size       int64
+	upload      *partsUpload
+	begin, end  func()
+	data        io.Reader
+	size        int64 // of data
+	decodedSize int64
 
 	// guarded by upload.mu
 	count     int64
@@ -236,8 +257,9 @@ func (r *partReader) Read(p []byte) (int, error) {
 	if r.discarded || u.closed {
 		return 0, errBodyClosed
 	}
+	before := r.progressLocked()
 	r.count += int64(n)
-	u.addSentLocked(int64(n))
+	u.addSentLocked(r.progressLocked() - before)
 	if r.count == r.size {
 		r.end()
 	} else if errors.Is(err, io.EOF) {
@@ -249,12 +271,15 @@ func (r *partReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// progressLocked returns the bytes of the file for which the reads stand.
+func (r *partReader) progressLocked() int64 { return r.count * r.decodedSize / r.size }
+
 // discard takes back the progress, because the part will be sent again.
 func (r *partReader) discard() {
 	r.upload.mu.Lock()
 	defer r.upload.mu.Unlock()
 	r.discarded = true
-	r.upload.addSentLocked(-r.count)
+	r.upload.addSentLocked(-r.progressLocked())
 }
 
 func (u *partsUpload) addSentLocked(n int64) {

@@ -139,7 +139,7 @@ func TestPushWithoutIDDoesNotWaitForItsFirstImage(t *testing.T) {
 		return false
 	}
 	p, _, _ := s.newPartsPush(t)
-	if p.acceptsPlainUpload(t.Context(), "first", errPartsSpread) {
+	if (&partsUpload{Config: p, id: "first"}).acceptsPlainUpload(t.Context(), errPartsSpread) {
 		t.Error("the push keeps the image")
 	}
 }

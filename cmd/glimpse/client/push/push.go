@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
@@ -30,7 +31,7 @@ type Config struct {
 	// The data comes from URL, which the service itself reads, else from File, else from Stream.
 	URL    string
 	File   io.ReaderAt
-	Size   int64 // of File
+	Size   int64 // of File; for Stream, an estimate or 0
 	Stream io.Reader
 	// Source is the regular file behind File or Stream, which must not change. It may be nil.
 	Source *Source
@@ -186,13 +187,15 @@ func (c Config) uploadOnce(ctx context.Context, id string, n imageapi.Node) (m i
 	if target, ok := c.findNodeForParts(ctx); ok {
 		u, err := c.uploadParts(ctx, id, target)
 		switch {
-		case c.acceptsPlainUpload(ctx, id, err):
+		case u.acceptsPlainUpload(ctx, err):
 		case err != nil && !u.mayHaveArrived():
 			return m, "", err
 		default:
 			return c.finishUpload(ctx, id, "active", err, c.Size, u.digest)
 		}
 	}
+	var readers sync.WaitGroup
+	defer readers.Wait()
 	sending, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var stream io.Reader
@@ -202,7 +205,7 @@ func (c Config) uploadOnce(ctx context.Context, id string, n imageapi.Node) (m i
 	}
 	b := c.newBody(sending, id, stream, cancel)
 	first := true
-	begin := func() (io.Reader, error) {
+	begin := func() (*uploadBody, error) {
 		if first {
 			first = false
 			return b, nil
@@ -220,18 +223,44 @@ func (c Config) uploadOnce(ctx context.Context, id string, n imageapi.Node) (m i
 			c.Progress(-b.count)
 		}
 	}()
-	expected := "active"
-	upload := func() error { return c.Session.UploadData(sending, n.URL, id, c.Store, begin, size) }
-	if c.stages() {
-		expected = "uploading"
-		upload = func() error { return c.Session.StageData(sending, n.URL, id, begin, size) }
-	}
-	uploadErr := upload()
+	isSent, uploadErr := c.sendData(sending, id, n, size, begin, &readers)
 	b.close()
-	if uploadErr != nil && !b.complete {
+	if uploadErr != nil && (!b.complete || !isSent) {
 		return m, "", uploadErr
 	}
+	expected := "active"
+	if c.stages() {
+		expected = "uploading"
+	}
 	return c.finishUpload(ctx, id, expected, uploadErr, b.count, b.hash.Sum(nil))
+}
+
+// sendData sends the data in one request: compressed if that helps and the service accepts it, else plain. isSent is
+// false if the end of the data has not left. The goroutines in readers end with ctx.
+func (c Config) sendData(
+	ctx context.Context, id string, n imageapi.Node, size int64, begin func() (*uploadBody, error),
+	readers *sync.WaitGroup,
+) (isSent bool, err error) {
+	var rest io.Reader // of a stream that a refused request has begun to read
+	if c.mayCompress(ctx, n) {
+		u := c.newZstdUpload(id, n, size, readers)
+		if err := u.send(ctx, begin); !u.allowsPlainUpload(ctx, err) {
+			return u.isComplete, err
+		}
+		if c.File == nil {
+			rest = u.wholeStream()
+		}
+	}
+	beginPlain := func() (data io.Reader, err error) {
+		if data, rest = rest, nil; data != nil {
+			return data, nil
+		}
+		return begin()
+	}
+	if c.stages() {
+		return true, c.Session.StageData(ctx, n.URL, id, beginPlain, size)
+	}
+	return true, c.Session.UploadData(ctx, n.URL, id, c.Store, beginPlain, size)
 }
 
 // finishUpload checks the image after all data was sent. The image should then get the status expected.
