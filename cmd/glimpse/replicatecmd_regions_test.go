@@ -238,7 +238,8 @@ func (r *testRegion) share(id string, projects ...string) {
 func (r *testRegion) expectMembers(id string, want ...string) {
 	r.t.Helper()
 	got := map[string]bool{}
-	for _, m := range decode[struct{ Members []imageapi.Member }](r.t, r.must("admin", "GET", "/"+id+"/members", "")).Members {
+	answer := r.must("admin", "GET", "/"+id+"/members", "")
+	for _, m := range decode[struct{ Members []imageapi.Member }](r.t, answer).Members {
 		got[m.Project] = true
 	}
 	if list := slices.Sorted(maps.Keys(got)); !slices.Equal(list, want) {

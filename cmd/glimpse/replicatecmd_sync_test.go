@@ -93,7 +93,7 @@ func TestSyncLeavesCopiesOfOtherLogins(t *testing.T) {
 
 func TestSyncDeletesOnlyWhatTheLoginWouldSee(t *testing.T) {
 	// The policy opens the tasks to all users, and does not accept the role of admin2.
-	rules := testkit.TempFile(t, []byte(`{"tasks_api_access": "not project_id:admin2", "context_is_admin": "project_id:admin"}`))
+	rules := testkit.TempFile(t, []byte("tasks_api_access: not project_id:admin2\ncontext_is_admin: project_id:admin"))
 	p := startRegionPair(t, "auth.policy_file="+rules)
 	p.from.add("admin", publicImage+`"name": "stays"`)
 	for _, user := range []string{"ann", "admin2"} {

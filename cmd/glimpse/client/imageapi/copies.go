@@ -57,5 +57,6 @@ func hasAdminRole(result gophercloud.AuthResult) bool {
 		return false
 	}
 	roles, err := r.ExtractRoles()
-	return err == nil && slices.ContainsFunc(roles, func(r tokens3.Role) bool { return strings.EqualFold(r.Name, "admin") })
+	isAdmin := func(r tokens3.Role) bool { return strings.EqualFold(r.Name, "admin") }
+	return err == nil && slices.ContainsFunc(roles, isAdmin)
 }

@@ -51,3 +51,19 @@ func TestHashDecidesWhetherDataIsTheSame(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAnImportExplainsAnotherFormat(t *testing.T) {
+	source := imageapi.Record{"id": "x", "disk_format": "qcow2", "size": 1.0, "checksum": "aa"}
+	for _, c := range []struct {
+		format         string
+		imported, want bool
+	}{{"raw", true, true}, {"raw", false, false}, {"qcow2", true, false}} {
+		copied := imageapi.Record{
+			"id": "x", "status": "active", "disk_format": c.format, "size": 9.0, "checksum": "bb",
+			"tags": mark{original: "x", imported: c.imported}.tags(),
+		}
+		if isCopyOfData(source, copied) != c.want {
+			t.Errorf("%+v", c)
+		}
+	}
+}

@@ -47,7 +47,9 @@ func isComplete(m imageapi.Record) bool { return swap.HasData(m) && !swap.IsUnfi
 
 // loadSelection returns the selected images by their ids: those of the source, the marked copies, and the images of the
 // target without a mark. These may be copies that an earlier version has made.
-func (r *Replicator) loadSelection(ctx context.Context) (originals, marked, unmarked map[string]imageapi.Record, err error) {
+func (r *Replicator) loadSelection(
+	ctx context.Context,
+) (originals, marked, unmarked map[string]imageapi.Record, err error) {
 	type found = map[string][]imageapi.Record
 	s, itself := r.Selection, func(id string) []string { return []string{id} }
 	withMark := Selection{Images: s.Images, Tags: append(slices.Clip(s.Tags), sourcePrefix+sourceDigest(r.From))}

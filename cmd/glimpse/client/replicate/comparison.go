@@ -123,7 +123,7 @@ func joinParts(parts ...string) string {
 // Warnings describes what Copy can't put right, although the image does not fail.
 func (c Comparison) Warnings() (list []string) {
 	if c.absence == unseen {
-		return []string{"the login does not see the original, which may still exist. The copy stays, but only for its owner"}
+		return []string{"the login does not see the original, which may still exist. Only its owner can use the copy"}
 	}
 	if c.members.isUnproven {
 		list = append(list, "no member is removed, because only the owner and admins see all members of the original")

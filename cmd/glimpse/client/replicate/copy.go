@@ -33,7 +33,7 @@ func (t *task) copyID() string { return cmp.Or(t.Copy.Text("id"), t.created.Text
 
 // Copy does the work of all comparisons, and notes a wrong order of the new copies in the list. The error is nil if it
 // has tried all images. report is called concurrently, with the id of the copy or "".
-func (r *Replicator) Copy(ctx context.Context, list []Comparison, report func(c Comparison, id string, err error)) error {
+func (r *Replicator) Copy(ctx context.Context, list []Comparison, report func(Comparison, string, error)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	ask.All(list, parallelRequests, func(c Comparison) (any, error) {
@@ -171,7 +171,8 @@ func (r *Replicator) completeCopy(ctx context.Context, c Comparison) (err error)
 
 func otherDataError(copied imageapi.Record) error {
 	return imageapi.Errorf(imageapi.WrongData,
-		"image %s in the target has other data; delete it there, and copy the image again with --new-ids", copied.Text("id"))
+		"image %s in the target has other data; delete it there, and copy the image again with --new-ids",
+		copied.Text("id"))
 }
 
 func (r *Replicator) markFailed(id string) {
@@ -183,7 +184,8 @@ func (r *Replicator) markFailed(id string) {
 // checkCopyable returns an error if no server could boot from the copy.
 func (r *Replicator) checkCopyable(c Comparison) error {
 	if c.inVolumes {
-		return imageapi.Errorf(imageapi.Failed, "%s; --allow-volume-snapshots copies only the record", imageapi.InVolumesText)
+		return imageapi.Errorf(imageapi.Failed, "%s; --allow-volume-snapshots copies only the record",
+			imageapi.InVolumesText)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

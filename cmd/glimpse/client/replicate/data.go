@@ -66,7 +66,8 @@ func (r *Replicator) fillCopy(ctx context.Context, source, copied imageapi.Recor
 }
 
 func busyError(copied imageapi.Record) error {
-	return imageapi.Errorf(imageapi.Unreachable, "image %s in the target is %s: another upload is running, or has just ended",
+	return imageapi.Errorf(imageapi.Unreachable,
+		"image %s in the target is %s: another upload is running, or has just ended",
 		copied.Text("id"), copied.Text("status"))
 }
 
@@ -118,12 +119,14 @@ func (e uploadRefusal) Unwrap() error { return e.error }
 
 // copyData sends the data of an image to the target. The download continues after failures of the source. If the hash
 // is wrong, the upload breaks off before its end, so that the target discards the data.
-func (r *Replicator) copyData(ctx context.Context, source, copied imageapi.Record, imports bool) (m imageapi.Image, err error) {
+func (r *Replicator) copyData(
+	ctx context.Context, source, copied imageapi.Record, imports bool,
+) (m imageapi.Image, err error) {
 	if err := r.prepareUpload(ctx, source, copied, imports); err != nil {
 		return m, err
 	}
 	up := push.Config{Session: r.To, Store: r.Store, StallTimeout: r.StallTimeout, Progress: r.Progress, Warn: r.Warn}
-	up.Attributes = map[string]any{"disk_format": source["disk_format"]} // shows whether the target has converted the data
+	up.Attributes = map[string]any{"disk_format": source["disk_format"]} // shows a conversion in the target
 	up.Size = source.Size()
 	if imports {
 		up.Imports, up.Store, up.Stores = true, "", r.importStores()
@@ -201,7 +204,9 @@ func describeData(m imageapi.Record) imageapi.Image {
 }
 
 // download reads an image from the nearest nodes of a cloud, and compares its hash.
-func (r *Replicator) download(ctx context.Context, from *cloud, m imageapi.Image, usesManifest bool, w io.Writer) (err error) {
+func (r *Replicator) download(
+	ctx context.Context, from *cloud, m imageapi.Image, usesManifest bool, w io.Writer,
+) (err error) {
 	if *m.Size == 0 {
 		return nil
 	}

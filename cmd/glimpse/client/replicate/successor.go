@@ -50,9 +50,8 @@ func (r *Replicator) giveWay(ctx context.Context, c *Comparison) error {
 			continue
 		}
 		isSuccessor := func(m imageapi.Record) bool {
-			return isOffered(m) && m["owner"] == c.Copy["owner"] && slices.ContainsFunc(successors, func(s imageapi.Record) bool {
-				return slices.Contains(possibleIDs(s.Text("id")), m.Text("id"))
-			})
+			isOriginal := func(s imageapi.Record) bool { return slices.Contains(possibleIDs(s.Text("id")), m.Text("id")) }
+			return isOffered(m) && m["owner"] == c.Copy["owner"] && slices.ContainsFunc(successors, isOriginal)
 		}
 		var hidden, visible []imageapi.Record
 		if g.name != "" {
