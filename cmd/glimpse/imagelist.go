@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -41,58 +40,19 @@ func (c imageList) Run(ctx context.Context, out io.Writer) error {
 	}
 	api := apiFlags{loginFlags: c.loginFlags}
 	return api.withSession(ctx, func(ctx context.Context, s *imageapi.Session) error {
-		all, isAll, err := c.fetch(ctx, s, query)
+		selection := imageapi.Selection{Query: query, Names: c.Names, Sort: c.Sort, Limit: c.Limit}
+		list, total, err := s.ListSorted(ctx, selection)
 		if err != nil {
 			return err
 		}
-		slices.SortFunc(all, func(a, b imageapi.Record) int {
-			return cmp.Or(c.compare(a, b), cmp.Compare(a.Text("id"), b.Text("id")))
-		})
-		list := all
-		if c.Limit > 0 && c.Limit < uint(len(all)) {
-			list = all[:c.Limit]
-		}
 		err = c.print(out, list)
-		if !isAll {
+		if total < 0 {
 			api.printStatus("these are the first %d images; more exist", len(list))
-		} else if len(list) < len(all) {
-			api.printStatus("these are the first %d of %d images", len(list), len(all))
+		} else if len(list) < total {
+			api.printStatus("these are the first %d of %d images", len(list), total)
 		}
 		return err
 	})
-}
-
-// serviceSortKeys lacks the name, whose order depends on the database of the service.
-var serviceSortKeys = map[string]string{"size": "size", "created": "created_at", "updated": "updated_at"}
-
-const (
-	// maxFirstPage is the largest page that services allow by default.
-	maxFirstPage = 1000
-	pageGrowth   = 8
-)
-
-// fetch returns the selected images in any order. Unless isAll is true, it omits some of those behind the limit.
-//
-// The service sorts only first pages, because only the order of the ids stays the same while further pages arrive.
-func (c imageList) fetch(
-	ctx context.Context, s *imageapi.Session, query url.Values,
-) (list []imageapi.Record, isAll bool, err error) {
-	key, n := serviceSortKeys[c.Sort], int(min(c.Limit, maxFirstPage))
-	for size := n + 1; key != "" && n > 0 && size <= maxFirstPage; size *= pageGrowth {
-		page, hasMore, err := s.ListFirstImages(ctx, query, key, size)
-		if err != nil {
-			return nil, false, err
-		}
-		if !slices.IsSortedFunc(page, c.compare) { // some databases put unknown sizes first
-			break
-		}
-		// The service may order equal images in another way, so the page must reach beyond those at the limit.
-		if list = c.selectByName(page); !hasMore || len(list) > n && c.compare(list[n-1], list[len(list)-1]) < 0 {
-			return list, !hasMore, nil
-		}
-	}
-	list, err = s.ListImages(ctx, query)
-	return c.selectByName(list), true, err
 }
 
 // listParameters have a meaning of their own in a list request, so they can't select a property.
@@ -125,27 +85,6 @@ func (c imageList) query() (url.Values, error) {
 		q.Set("name", imageapi.NameFilter(c.Names[0]))
 	}
 	return q, nil
-}
-
-func (c imageList) selectByName(all []imageapi.Record) []imageapi.Record {
-	if len(c.Names) == 0 {
-		return all
-	}
-	pattern := imageapi.NamePattern(c.Names...)
-	return slices.DeleteFunc(all, func(m imageapi.Record) bool { return !pattern.MatchString(m.Text("name")) })
-}
-
-func (c imageList) compare(a, b imageapi.Record) int {
-	newestFirst := cmp.Compare(b.Text("created_at"), a.Text("created_at"))
-	switch c.Sort {
-	case "name":
-		return cmp.Or(cmp.Compare(strings.ToLower(a.Text("name")), strings.ToLower(b.Text("name"))), newestFirst)
-	case "size":
-		return cmp.Compare(b.Size(), a.Size())
-	case "updated":
-		return cmp.Compare(b.Text("updated_at"), a.Text("updated_at"))
-	}
-	return newestFirst
 }
 
 func (c imageList) print(out io.Writer, list []imageapi.Record) error {
