@@ -34,7 +34,7 @@ func (r *request) dropInheritedHash(m *image.Image) {
 
 // servesVerification reports whether a client needs an action on a property to have its file verified. Property
 // protections don't cover these actions: a Glance's file knows none of these names, and would forbid them by its rule
-// for all other properties. An expected hash can only refuse a file, and the other hashes are those of the image's file.
+// for all other properties. An expected hash can only refuse a file, and the other hashes reveal no secret.
 func servesVerification(name string, action policy.PropertyAction) bool {
 	isResult := name == image.VerifiedHashProperty || name == registry.UploadedHashProperty
 	return name == image.ExpectedHashProperty || isResult && action == policy.ReadProperty

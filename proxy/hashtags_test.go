@@ -83,7 +83,9 @@ func TestLateHashTagChangesNothing(t *testing.T) {
 
 func TestFilesAreVerifiedBesidePropertyProtections(t *testing.T) {
 	e, err := policy.Configure(policy.Config{Properties: []policy.PropertyRule{
-		{Names: ".*", Allowed: map[policy.PropertyAction]string{"create": "admin", "read": "admin", "update": "admin", "delete": "admin"}},
+		{Names: ".*", Allowed: map[policy.PropertyAction]string{
+			"create": "admin", "read": "admin", "update": "admin", "delete": "admin",
+		}},
 	}})
 	testkit.Must(t, err)
 	n := newWebNode(t, func(c *Config) { c.Policy = func() *policy.Engine { return e } })

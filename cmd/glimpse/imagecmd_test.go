@@ -154,7 +154,7 @@ func checkImageCommands(s testService) {
 	checkLimitedLists(s)
 }
 
-// checkLimitedLists compares each limited list with the start of the whole list. Many images have equal sizes and times.
+// checkLimitedLists compares each limited list with the start of the whole list. Many images have equal keys.
 func checkLimitedLists(s testService) {
 	for i := range 12 {
 		s.push(fmt.Sprintf("--name n%d", i), 1+i%3)
@@ -217,7 +217,8 @@ func TestDeactivatedImageIsRestoredAsDeactivated(t *testing.T) {
 	testkit.Must(t, session.DeactivateImage(t.Context(), id))
 	s.user("image delete debian", 0)
 	s.operator("service run scrubber", 0)
-	if said := captureStderr(t, func() { s.operator("image restore debian", 0, id) }); !strings.Contains(said, "deactivated") {
+	said := captureStderr(t, func() { s.operator("image restore debian", 0, id) })
+	if !strings.Contains(said, "deactivated") {
 		t.Errorf("the command says %q", said)
 	}
 	s.user("image list --status deactivated", 0, id)

@@ -72,7 +72,8 @@ func (c imageList) query() (url.Values, error) {
 		q.Set(name, value)
 	}
 	for name, value := range map[string]*string{
-		"visibility": c.Visibility, "status": c.Status, "member_status": c.MemberStatus, "disk_format": &c.DiskFormat, "owner": c.Owner,
+		"visibility": c.Visibility, "status": c.Status, "member_status": c.MemberStatus,
+		"disk_format": &c.DiskFormat, "owner": c.Owner,
 	} {
 		if value != nil && *value != "" {
 			q.Set(name, *value)

@@ -24,7 +24,8 @@ func checkConversion(s testService) {
 		file, err := os.ReadFile("a.img")
 		testkit.Must(t, err)
 		mirror := offerFiles(t, map[string]string{"a.img": string(file)})
-		for _, flags := range []string{"--from " + mirror + "a.img", "--from " + mirror + "a.img.gz", "a.img --to main"} {
+		from := "--from " + mirror
+		for _, flags := range []string{from + "a.img", from + "a.img.gz", "a.img --to main"} {
 			id, said := s.pushAndListen(flags)
 			if m := s.record(id); m["disk_format"] != "raw" || said != "" || s.user("pull -q "+id+" -", 0) != disk {
 				t.Errorf("%s, %s: the command says %q, and the image is %v", format, flags, said, m)
@@ -52,7 +53,8 @@ func TestPushFromMirrorToConvertingGlance(t *testing.T) {
 		"[paste_deploy]", "flavor = keystone", "config_file = "+pipeline)
 	s := testService{t: t, url: glance.URL("")}.behind(func(_ http.ResponseWriter, r *http.Request) bool {
 		maps.Copy(r.Header, http.Header{
-			"X-Identity-Status": {"Confirmed"}, "X-User-Id": {"u"}, "X-Project-Id": {"p"}, "X-Roles": {"admin,member,reader"},
+			"X-Identity-Status": {"Confirmed"}, "X-User-Id": {"u"}, "X-Project-Id": {"p"},
+			"X-Roles": {"admin,member,reader"},
 		})
 		return false
 	})

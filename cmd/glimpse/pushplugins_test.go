@@ -46,7 +46,9 @@ func TestDownloadedDiskPassesImportPlugins(t *testing.T) {
 		}
 	}
 	from := "--from " + mirror + "a.raw.gz"
-	for _, flags := range []string{from, from + " --store main", from + " --id " + testkit.ID(t), "--from " + mirror + "a.img"} {
+	for _, flags := range []string{
+		from, from + " --store main", from + " --id " + testkit.ID(t), "--from " + mirror + "a.img",
+	} {
 		check(s, flags, true, "")
 	}
 	for _, flags := range []string{"a.raw.gz", "--from " + mirror + "agent.gz", "--from " + mirror + "boot.ipxe"} {
@@ -70,7 +72,8 @@ func TestDownloadedDiskPassesImportPlugins(t *testing.T) {
 	failing := func(message string) testService {
 		return s.behind(func(w http.ResponseWriter, r *http.Request) bool {
 			if path.Base(r.URL.Path) == "tasks" {
-				fmt.Fprintf(w, `{"tasks": [{"id": "t", "status": "failure", "message": %q, "created_at": "1"}]}`, message)
+				const tasks = `{"tasks": [{"id": "t", "status": "failure", "message": %q, "created_at": "1"}]}`
+				fmt.Fprintf(w, tasks, message)
 			}
 			return path.Base(r.URL.Path) == "tasks"
 		})
@@ -89,13 +92,15 @@ func TestForbiddenUploadNamesImport(t *testing.T) {
 		method, methods string
 		helps           bool
 	}{{"PUT", "glance-direct", true}, {"PUT", "web-download", false}, {"POST", "glance-direct", false}} {
-		s := startTestNode(t, "import.methods=["+c.methods+"]").behind(func(w http.ResponseWriter, r *http.Request) bool {
+		s := startTestNode(t, "import.methods=["+c.methods+"]")
+		s = s.behind(func(w http.ResponseWriter, r *http.Request) bool {
 			if r.Method == c.method {
 				w.WriteHeader(http.StatusForbidden)
 			}
 			return r.Method == c.method
 		})
-		if code, _, errs := runCommand("push", "-q", "a.raw", "--endpoint", s.url); code != 4 || strings.Contains(errs, "--to") != c.helps {
+		code, _, errs := runCommand("push", "-q", "a.raw", "--endpoint", s.url)
+		if code != 4 || strings.Contains(errs, "--to") != c.helps {
 			t.Errorf("%+v: exit code %d: %s", c, code, errs)
 		}
 	}
@@ -169,7 +174,8 @@ func TestOVAGetsItsFirmware(t *testing.T) {
 	}
 	mirror, s := offerFiles(t, files), startTestNode(t)
 	for flags, want := range map[string]any{
-		"efi.ova": "uefi", "--from " + mirror + "efi.ova": "uefi", "bios.ova": nil, "efi.ova -p hw_firmware_type=bios": "bios",
+		"efi.ova": "uefi", "--from " + mirror + "efi.ova": "uefi", "bios.ova": nil,
+		"efi.ova -p hw_firmware_type=bios": "bios",
 	} {
 		if id, said := s.pushAndListen(flags); s.record(id)["hw_firmware_type"] != want || said != "" {
 			t.Errorf("%s: the command says %q, and the image is %v", flags, said, s.record(id))
@@ -184,7 +190,8 @@ func TestOVAGetsItsFirmware(t *testing.T) {
 		}
 		return isRefused
 	})
-	if _, said := protecting.pushAndListen("efi.ova --id " + testkit.ID(t)); !strings.Contains(said, "hw_firmware_type=uefi") {
+	_, said := protecting.pushAndListen("efi.ova --id " + testkit.ID(t))
+	if !strings.Contains(said, "hw_firmware_type=uefi") {
 		t.Errorf("the command says %q", said)
 	}
 }

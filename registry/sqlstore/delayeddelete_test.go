@@ -36,8 +36,9 @@ var delayedDeleteTests = testGroup{
 				before := updateImage(t, r, id, func(m *image.Image) { m.Status, m.Hidden = status, isHidden })
 				updateImage(t, r, id, func(m *image.Image) { m.Status = image.PendingDelete })
 				m, err := r.RestoreImage(t.Context(), id)
-				if err != nil || m.Status != status || m.Hidden != isHidden || !maps.Equal(m.Properties, before.Properties) {
-					t.Errorf("got %+v, %v; before %+v", m, err, before)
+				testkit.Must(t, err)
+				if m.Status != status || m.Hidden != isHidden || !maps.Equal(m.Properties, before.Properties) {
+					t.Errorf("got %+v; before %+v", m, before)
 				}
 			}
 		}

@@ -38,7 +38,8 @@ func TestDescriptionNamesFirmware(t *testing.T) {
 }
 
 func TestStartOfArchiveShowsDisk(t *testing.T) {
-	disk, program := append([]byte("KDMV"), compressible(3*StartSize)...), append([]byte("\x7fELF"), compressible(3*StartSize)...)
+	data := compressible(3 * StartSize)
+	disk, program := append([]byte("KDMV"), data...), append([]byte("\x7fELF"), data...)
 	for name, c := range map[string]struct {
 		file []byte
 		want bool
