@@ -13,7 +13,9 @@ import (
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/imagenames"
 	"glimpse/cmd/glimpse/internal/opsapi"
+	"glimpse/cmd/glimpse/internal/progress"
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
@@ -126,7 +128,7 @@ func checkZones(ctx context.Context, db *sqlstore.DB, zones []string) error {
 func forEachActiveImage(ctx context.Context, out io.Writer, db *sqlstore.DB, done string, images []string, fn func(ctx context.Context, id string) error) error {
 	var errs []error
 	for _, what := range images {
-		m, err := findImage(ctx, db, what)
+		m, err := imagenames.Find(ctx, db, what)
 		if err == nil && m.Status != image.Active {
 			err = fmt.Errorf("image %s has the status %s; only active images can be cached", m.ID, m.Status)
 		}
@@ -161,7 +163,7 @@ func (c cacheUnpin) Run(ctx context.Context, out io.Writer) error {
 	return c.withCacheOrders(ctx, func(db *sqlstore.DB) error {
 		var errs []error
 		for _, what := range c.Images {
-			id, err := findIDToRemove(ctx, db, what)
+			id, err := imagenames.FindIDToRemove(ctx, db, what)
 			if err != nil {
 				errs = append(errs, err)
 				continue
@@ -218,7 +220,7 @@ func (c cacheRemove) Run(ctx context.Context, out io.Writer) error {
 		for _, id := range c.Images {
 			var err error
 			if !c.All {
-				id, err = findIDToRemove(ctx, db, id)
+				id, err = imagenames.FindIDToRemove(ctx, db, id)
 			}
 			if err == nil {
 				_, err = db.UnqueueImages(ctx, id)
@@ -257,7 +259,7 @@ type cacheVerify struct{ opsFlags }
 func (c cacheVerify) Run(ctx context.Context, out io.Writer) error {
 	return c.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
 		v, err := n.VerifyCache(ctx)
-		b := newProgressBar(1, "verifying")
+		b := progress.NewBar(1, "verifying")
 		for wait := 50 * time.Millisecond; err == nil && v.Pending; wait = min(2*wait, time.Second) {
 			if v.Total > 0 {
 				b.ChangeMax64(v.Total)

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/internal/imagenames"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 )
@@ -87,7 +88,7 @@ func (c imageRestore) Run(ctx context.Context, out io.Writer) error {
 	return c.withEvents(ctx, func(db *sqlstore.DB) error {
 		var errs []error
 		for _, what := range c.Images {
-			m, err := byIDOrName(ctx, db, what, true, db.RestoreImage)
+			m, err := imagenames.ByIDOrName(ctx, db, what, true, db.RestoreImage)
 			if err == nil {
 				fmt.Fprintln(out, "restored", m.ID)
 				if m.Status == image.Deactivated {

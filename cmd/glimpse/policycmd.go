@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/internal/imagenames"
 	"glimpse/cmd/glimpse/internal/policyfiles"
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/cmd/glimpse/usertext"
@@ -116,7 +117,7 @@ func (c policyCheck) loadImage(ctx context.Context) (s policySubject, err error)
 		return s, nil
 	}
 	err = c.withSchema(ctx, storage.Reading, func(db *sqlstore.DB) error {
-		if s.image, err = findImage(ctx, db, c.Image); err != nil {
+		if s.image, err = imagenames.Find(ctx, db, c.Image); err != nil {
 			return err
 		}
 		member, err := db.Member(ctx, s.image.ID, c.Project)

@@ -15,6 +15,7 @@ import (
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/pull"
+	"glimpse/cmd/glimpse/internal/progress"
 	"glimpse/cmd/glimpse/usertext"
 	"glimpse/proxy/importing/unpack"
 	"glimpse/registry/pause"
@@ -89,7 +90,7 @@ func (f quietFlag) progressBar(total int64, what string) *progressbar.ProgressBa
 	if f.Quiet {
 		return progressbar.NewOptions64(total, progressbar.OptionSetWriter(io.Discard), progressbar.OptionSetVisibility(false))
 	}
-	return newProgressBar(total, what)
+	return progress.NewBar(total, what)
 }
 
 type pullCmd struct {

@@ -14,15 +14,12 @@ import (
 
 	"glimpse/cmd/glimpse/doctor"
 	"glimpse/cmd/glimpse/internal/storage"
+	"glimpse/cmd/glimpse/internal/storework"
 	"glimpse/proxy/origin"
-	"glimpse/registry"
 	"glimpse/registry/image"
-	"glimpse/registry/pause"
 
 	"github.com/alecthomas/kong"
 	"github.com/dustin/go-humanize"
-	"github.com/schollz/progressbar/v3"
-	"golang.org/x/term"
 )
 
 type storeCmd struct {
@@ -80,20 +77,6 @@ func findStores(w *storage.Admin, ids []string) ([]origin.Store, error) {
 	return list, nil
 }
 
-func imageSize(m image.Image) int64 {
-	if m.Size == nil {
-		return 0
-	}
-	return *m.Size
-}
-
-// newProgressBar returns a progress bar with rate and remaining time, only for a terminal.
-func newProgressBar(total int64, what string) *progressbar.ProgressBar {
-	return progressbar.NewOptions64(total, progressbar.OptionSetWriter(os.Stderr), progressbar.OptionSetVisibility(term.IsTerminal(int(os.Stderr.Fd()))),
-		progressbar.OptionSetDescription(what), progressbar.OptionShowBytes(true), progressbar.OptionSetPredictTime(true),
-		progressbar.OptionThrottle(100e6), progressbar.OptionClearOnFinish())
-}
-
 type storeList struct {
 	configFlags
 	jsonFlag
@@ -124,7 +107,7 @@ func (c storeList) Run(ctx context.Context, k *kong.Context, out io.Writer) erro
 			for _, st := range w.Stores().Known() {
 				if len(w.Stores().In(m, st.ID)) > 0 {
 					count[st.ID]++
-					bytes[st.ID] += imageSize(m)
+					bytes[st.ID] += storework.ImageSize(m)
 				}
 			}
 			return nil
@@ -270,7 +253,7 @@ type storeClean struct {
 // same at regular intervals.
 func (c storeClean) Run(ctx context.Context, out io.Writer) error {
 	return c.withStores(ctx, func(ctx context.Context, w *storage.Admin) error {
-		if err := awaitConfirmation(ctx, w); err != nil {
+		if err := w.AwaitConfirmation(ctx); err != nil {
 			return err
 		}
 		reaped, rerr := w.Reap(ctx)
@@ -279,15 +262,4 @@ func (c storeClean) Run(ctx context.Context, out io.Writer) error {
 		fmt.Fprintf(out, "deleted %d unfinished uploads and copies, kept %d\n", reaped.Done+swept.Done, reaped.Kept+swept.Kept)
 		return errors.Join(rerr, serr)
 	})
-}
-
-// awaitConfirmation waits shortly for the heartbeat of a node, which shows that the database is no copy. Until then,
-// the command deletes no data.
-func awaitConfirmation(ctx context.Context, w *storage.Admin) error {
-	for try := 0; errors.Is(w.DB.CheckMember(ctx), registry.ErrUnconfirmed) && try < 5; try++ {
-		if err := pause.For(ctx, time.Second); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -19,3 +19,11 @@ func TestCopyOfAllImagesIncludesDeactivatedOnes(t *testing.T) {
 	s.operator("store list --images b --json", 0, `"`+deactivated+`"`)
 	s.operator("store list --images c", 1, `"c"`)
 }
+
+func TestImageThatIsNamedTwiceIsCopiedOnce(t *testing.T) {
+	b := t.TempDir()
+	s := startWithTwoFolders(t, t.TempDir(), b)
+	id := s.push("--name one", 3000)
+	s.operator("store copy --to b one one one", 0, "1 copied, 2 already in the store")
+	expectFiles(t, b, id, 1)
+}

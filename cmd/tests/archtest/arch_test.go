@@ -29,6 +29,12 @@ var allowed = map[string][]string{
 		"cmd/glimpse/config", "cmd/glimpse/diagnosis", "cmd/glimpse/doctor", "cmd/glimpse/status", "cmd/glimpse/internal/datadir",
 		"cmd/glimpse/internal/activity", "cluster/ca", "proxy/history", "proxy/caching", "proxy/upstream", "cachestore/auditing", "registry", "registry/periodic", "registry/pemfile",
 	},
+	"cmd/glimpse/internal/imagenames": {"cmd/glimpse/client/imageapi", "registry/image", "registry/sqlstore"},
+	"cmd/glimpse/internal/progress":   {},
+	"cmd/glimpse/internal/storework": {
+		"cmd/glimpse/doctor", "cmd/glimpse/internal/imagenames", "cmd/glimpse/internal/progress",
+		"cmd/glimpse/internal/storage", "proxy/operations", "proxy/origin", "registry/image", "registry/pause",
+	},
 	"cmd/glimpse/internal/storage": {
 		"cmd/glimpse/config", "cmd/glimpse/diagnosis", "cmd/glimpse/doctor", "cmd/glimpse/status", "cmd/glimpse/internal/datadir",
 		"cmd/glimpse/internal/opsapi", "proxy/...", "cluster/ca", "cluster/placement", "cluster/transport", "cachestore", "cachestore/chunk",

@@ -3,8 +3,10 @@ package storage
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"glimpse/backends"
 	"glimpse/cmd/glimpse/diagnosis"
@@ -12,6 +14,7 @@ import (
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/pause"
 	"glimpse/registry/sqlstore"
 )
 
@@ -83,4 +86,15 @@ func (a *Admin) ForEachImage(ctx context.Context, fn func(image.Image) error) er
 		}
 		return fn(m)
 	})
+}
+
+// AwaitConfirmation waits shortly for the heartbeat of a node, which shows that the database is no copy. Until then,
+// the command deletes no data.
+func (a *Admin) AwaitConfirmation(ctx context.Context) error {
+	for try := 0; errors.Is(a.DB.CheckMember(ctx), registry.ErrUnconfirmed) && try < 5; try++ {
+		if err := pause.For(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -1,4 +1,4 @@
-package main
+package storework
 
 import (
 	"testing"
@@ -6,14 +6,6 @@ import (
 
 	"glimpse/cmd/glimpse/internal/storage"
 )
-
-func TestImageThatIsNamedTwiceIsCopiedOnce(t *testing.T) {
-	b := t.TempDir()
-	s := startWithTwoFolders(t, t.TempDir(), b)
-	id := s.push("--name one", 3000)
-	s.operator("store copy --to b one one one", 0, "1 copied, 2 already in the store")
-	expectFiles(t, b, id, 1)
-}
 
 func TestNoMoveIsDueBeforeFormerOnes(t *testing.T) {
 	var m mover

@@ -1,4 +1,5 @@
-package main
+// Package imagenames finds images by their ids or names, for the commands that work on the database.
+package imagenames
 
 import (
 	"context"
@@ -9,8 +10,8 @@ import (
 	"glimpse/registry/sqlstore"
 )
 
-// byIDOrName calls use with the text as an id, or else with the id of the image that has this name.
-func byIDOrName(
+// ByIDOrName calls use with the text as an id, or else with the id of the image that has this name.
+func ByIDOrName(
 	ctx context.Context, db *sqlstore.DB, what string, deleted bool,
 	use func(context.Context, string) (image.Image, error),
 ) (image.Image, error) {
@@ -25,16 +26,16 @@ func byIDOrName(
 	return use(ctx, id)
 }
 
-// findImage returns the image with this id in the database, or else the image with this name.
-func findImage(ctx context.Context, db *sqlstore.DB, what string) (image.Image, error) {
-	return byIDOrName(ctx, db, what, false, db.Get)
+// Find returns the image with this id in the database, or else the image with this name.
+func Find(ctx context.Context, db *sqlstore.DB, what string) (image.Image, error) {
+	return ByIDOrName(ctx, db, what, false, db.Get)
 }
 
-// findImageIDs replaces the names in a list by ids. It fails unless each element means one image.
-func findImageIDs(ctx context.Context, db *sqlstore.DB, list []string) (ids []string, err error) {
+// FindIDs replaces the names in a list by ids. It fails unless each element means one image.
+func FindIDs(ctx context.Context, db *sqlstore.DB, list []string) (ids []string, err error) {
 	var errs []error
 	for _, what := range list {
-		m, err := findImage(ctx, db, what)
+		m, err := Find(ctx, db, what)
 		ids, errs = append(ids, m.ID), append(errs, err)
 	}
 	return ids, errors.Join(errs...)
@@ -60,9 +61,9 @@ func findByName(ctx context.Context, db *sqlstore.DB, name string, restorable bo
 	return imageapi.Choose(name, all)
 }
 
-// findIDToRemove is like findImage, but also accepts the id of a deleted image, which can still be in the caches.
-func findIDToRemove(ctx context.Context, db *sqlstore.DB, what string) (string, error) {
-	m, err := findImage(ctx, db, what)
+// FindIDToRemove is like Find, but also accepts the id of a deleted image, which can still be in the caches.
+func FindIDToRemove(ctx context.Context, db *sqlstore.DB, what string) (string, error) {
+	m, err := Find(ctx, db, what)
 	if image.KindOf(err) == image.NotFound && imageapi.IsID(what) {
 		return what, nil
 	}

@@ -1,4 +1,4 @@
-package main
+package storework
 
 import (
 	"context"
@@ -6,13 +6,14 @@ import (
 	"io"
 	"strings"
 
+	"glimpse/cmd/glimpse/internal/imagenames"
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/operations"
 	"glimpse/registry/image"
 )
 
-type storeVerify struct {
-	configFlags
+// Verify has the flags of glimpse store verify.
+type Verify struct {
 	Store  string   `arg:"" help:"Id of the store."`
 	Images []string `arg:"" optional:"" help:"Ids or names of images (default: all images in the store)."`
 }
@@ -26,7 +27,7 @@ type imageCopy struct {
 	nameWarning string
 }
 
-func (c storeVerify) verify(ctx context.Context, w *storage.Admin, p *imageCopy, progress func(int)) (err error) {
+func (c Verify) verify(ctx context.Context, w *storage.Admin, p *imageCopy, progress func(int)) (err error) {
 	if p.verdict, err = w.Verify(ctx, p.image, p.location, progress); err != nil {
 		return err
 	}
@@ -40,74 +41,73 @@ func (c storeVerify) verify(ctx context.Context, w *storage.Admin, p *imageCopy,
 	return ctx.Err()
 }
 
-func (c storeVerify) Run(ctx context.Context, out io.Writer) error {
-	return c.withStoresFor(ctx, storage.Reading, func(ctx context.Context, w *storage.Admin) error {
-		if _, err := w.FindStore(c.Store); err != nil {
-			return err
-		}
-		places, others, err := c.findCopies(ctx, w)
+// Do fails if an image is damaged or unreadable.
+func (c Verify) Do(ctx context.Context, w *storage.Admin, out, _ io.Writer) error {
+	if _, err := w.FindStore(c.Store); err != nil {
+		return err
+	}
+	places, others, err := c.findCopies(ctx, w)
+	if err != nil {
+		return err
+	}
+	var list []image.Image
+	for _, p := range places {
+		list = append(list, p.image)
+	}
+	jobs := newImageJobs(out, "verifying", 1, list)
+	read, bad, unreadable, unproven, requested := 0, 0, 0, 0, false
+	err = jobs.run(ctx, func(ctx context.Context, i int, progress func(int)) error {
+		return c.verify(ctx, w, &places[i], progress)
+	}, func(i int, err error) error {
+		p, v := places[i], places[i].verdict
 		if err != nil {
-			return err
+			unreadable++
+			fmt.Fprintf(jobs, "%s: could not be read: %v\n", p.image.ID, err)
 		}
-		var list []image.Image
-		for _, p := range places {
-			list = append(list, p.image)
+		if err != nil || p.isReplaced {
+			return nil
 		}
-		jobs := newImageJobs(out, "verifying", 1, list)
-		read, bad, unreadable, unproven, requested := 0, 0, 0, 0, false
-		err = jobs.run(ctx, func(ctx context.Context, i int, progress func(int)) error {
-			return c.verify(ctx, w, &places[i], progress)
-		}, func(i int, err error) error {
-			p, v := places[i], places[i].verdict
-			if err != nil {
-				unreadable++
-				fmt.Fprintf(jobs, "%s: could not be read: %v\n", p.image.ID, err)
-			}
-			if err != nil || p.isReplaced {
-				return nil
-			}
-			read++
-			if p.nameWarning != "" {
-				fmt.Fprint(jobs, p.nameWarning)
-			}
-			if v.Unproven {
-				unproven++
-			}
-			if !v.Good() {
-				bad++
-				fmt.Fprintf(jobs, "%s: %s\n", p.image.ID, describeDamage(v))
-				requested, err = w.RequestAudit(ctx, p.image.ID)
-			} else if v.Restored {
-				err = reportRestored(ctx, jobs, w, p.image.ID)
-			}
-			return err
-		})
-		if err != nil {
-			return err
+		read++
+		if p.nameWarning != "" {
+			fmt.Fprint(jobs, p.nameWarning)
 		}
-		fmt.Fprintf(out, "%d images read, %d damaged", read, bad)
-		if unreadable > 0 {
-			fmt.Fprintf(out, ", %d could not be read", unreadable)
+		if v.Unproven {
+			unproven++
 		}
-		if unproven > 0 {
-			fmt.Fprintf(out, ", %d without a digest to compare with", unproven)
+		if !v.Good() {
+			bad++
+			fmt.Fprintf(jobs, "%s: %s\n", p.image.ID, describeDamage(v))
+			requested, err = w.RequestAudit(ctx, p.image.ID)
+		} else if v.Restored {
+			err = reportRestored(ctx, jobs, w, p.image.ID)
 		}
-		if others > 0 {
-			fmt.Fprintf(out, ", %d skipped because they are in folders of other nodes (run this command there)", others)
-		}
-		fmt.Fprintln(out)
-		if requested {
-			fmt.Fprintln(out, "Within 10 minutes, the nodes restore this data if they find a correct copy. To start now: glimpse service run store-auditor")
-		}
-		//mutate:false TestDamagedDataFailsCommandsAndIsNotCopied
-		if bad > 0 {
-			return fmt.Errorf("damaged images in store %s: %d", c.Store, bad)
-		}
-		if unreadable > 0 {
-			return fmt.Errorf("images in store %s that could not be read: %d", c.Store, unreadable)
-		}
-		return nil
+		return err
 	})
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "%d images read, %d damaged", read, bad)
+	if unreadable > 0 {
+		fmt.Fprintf(out, ", %d could not be read", unreadable)
+	}
+	if unproven > 0 {
+		fmt.Fprintf(out, ", %d without a digest to compare with", unproven)
+	}
+	if others > 0 {
+		fmt.Fprintf(out, ", %d skipped because they are in folders of other nodes (run this command there)", others)
+	}
+	fmt.Fprintln(out)
+	if requested {
+		fmt.Fprintln(out, "Within 10 minutes, the nodes restore this data if they find a correct copy. To start now: glimpse service run store-auditor")
+	}
+	//mutate:false cmd/glimpse.TestDamagedDataFailsCommandsAndIsNotCopied
+	if bad > 0 {
+		return fmt.Errorf("damaged images in store %s: %d", c.Store, bad)
+	}
+	if unreadable > 0 {
+		return fmt.Errorf("images in store %s that could not be read: %d", c.Store, unreadable)
+	}
+	return nil
 }
 
 // reportRestored requests the audit that removes the mark of damage. The nodes don't notice a restored object that has its former
@@ -121,7 +121,7 @@ func reportRestored(ctx context.Context, out io.Writer, w *storage.Admin, imageI
 }
 
 // findCopies returns the copies to read, and the number of those that only other nodes can read.
-func (c storeVerify) findCopies(ctx context.Context, w *storage.Admin) (places []imageCopy, others int, err error) {
+func (c Verify) findCopies(ctx context.Context, w *storage.Admin) (places []imageCopy, others int, err error) {
 	add := func(m image.Image) error {
 		for _, l := range w.Stores().In(m, c.Store) {
 			other, err := w.Origin.IsOnOtherNode(ctx, l)
@@ -141,7 +141,7 @@ func (c storeVerify) findCopies(ctx context.Context, w *storage.Admin) (places [
 		return places, others, err
 	}
 	for _, what := range c.Images {
-		m, err := findImage(ctx, w.DB, what)
+		m, err := imagenames.Find(ctx, w.DB, what)
 		if err != nil {
 			return nil, 0, err
 		}

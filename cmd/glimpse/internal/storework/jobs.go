@@ -1,4 +1,4 @@
-package main
+package storework
 
 import (
 	"context"
@@ -6,9 +6,11 @@ import (
 	"io"
 	"sync"
 
+	"glimpse/cmd/glimpse/internal/progress"
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/registry/image"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/schollz/progressbar/v3"
 )
 
@@ -26,10 +28,10 @@ type imageJobs struct {
 func newImageJobs(out io.Writer, what string, passes int64, list []image.Image) *imageJobs {
 	j, total := &imageJobs{out: out}, int64(0)
 	for _, m := range list {
-		j.jobs, j.left = append(j.jobs, storage.NewJob(m)), append(j.left, passes*imageSize(m))
-		total += passes * imageSize(m)
+		j.jobs, j.left = append(j.jobs, storage.NewJob(m)), append(j.left, passes*ImageSize(m))
+		total += passes * ImageSize(m)
 	}
-	j.bar = newProgressBar(total, what)
+	j.bar = progress.NewBar(total, what)
 	return j
 }
 
@@ -62,3 +64,13 @@ func (j *imageJobs) Write(p []byte) (int, error) {
 func errStopped(done, total int) error {
 	return fmt.Errorf("stopped after %d of %d images; run the same command again to continue", done, total)
 }
+
+// ImageSize returns 0 if the size is unknown.
+func ImageSize(m image.Image) int64 {
+	if m.Size == nil {
+		return 0
+	}
+	return *m.Size
+}
+
+func countImages(n int) string { return english.Plural(n, "image", "") }

@@ -1,4 +1,4 @@
-package main
+package storework
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 
 // mover is a running glimpse store copy --move. The records are its only state, so a repeated command continues.
 type mover struct {
-	storeCopy
+	Copy
 	w           *storage.Admin
 	out         io.Writer
 	total       int
@@ -26,16 +26,16 @@ type mover struct {
 	waiting             int // moved images whose old data is not deleted yet
 }
 
-func (c storeCopy) move(ctx context.Context, out io.Writer, w *storage.Admin, list []image.Image) error {
+func (c Copy) move(ctx context.Context, out io.Writer, w *storage.Admin, list []image.Image) error {
 	jobs := c.newJobs(out, w, "copying and verifying", 2, list)
-	m := &mover{storeCopy: c, w: w, out: jobs, total: len(list)}
+	m := &mover{Copy: c, w: w, out: jobs, total: len(list)}
 	err := m.moveAll(ctx, jobs, list)
 	if ctx.Err() != nil {
 		return errStopped(m.moved, m.total)
 	}
 	fmt.Fprintf(out, "%d moved, %d moved before or deleted, %d failed\n", m.moved, m.gone, m.failed)
 	if m.waiting > 0 {
-		fmt.Fprintf(out, "the old data of %s waits for the reaper\n", pluralize(m.waiting, "image"))
+		fmt.Fprintf(out, "the old data of %s waits for the reaper\n", countImages(m.waiting))
 	}
 	m.reportParents(ctx)
 	if c.All && err == nil {
@@ -56,7 +56,7 @@ const batchTime = 20 * time.Second
 
 // moveAll copies the next images while the former ones wait until the nodes know their new copies.
 func (m *mover) moveAll(ctx context.Context, jobs *imageJobs, list []image.Image) error {
-	if err := awaitConfirmation(ctx, m.w); err != nil {
+	if err := m.w.AwaitConfirmation(ctx); err != nil {
 		return err
 	}
 	moves := make([]storage.Move, len(list))
@@ -166,7 +166,7 @@ func (m *mover) reportRest(ctx context.Context) error {
 	})
 	if left > m.failed {
 		fmt.Fprintf(m.out, "the store %s still has %s: run the command again for new images, "+
-			"and on each node with its own folder\n", m.From, pluralize(left, "image"))
+			"and on each node with its own folder\n", m.From, countImages(left))
 	}
 	return err
 }

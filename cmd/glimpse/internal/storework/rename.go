@@ -1,68 +1,66 @@
-package main
+package storework
 
 import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 
+	"glimpse/cmd/glimpse/internal/imagenames"
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/operations"
 	"glimpse/registry/image"
 )
 
-type storeRename struct {
-	configFlags
+// Rename has the flags of glimpse store rename.
+type Rename struct {
 	DryRun bool     `help:"Only list the images."`
 	Store  string   `arg:"" help:"Id of the store."`
 	Images []string `arg:"" optional:"" help:"Ids or names of images (default: all images in the store whose data has a random name)."`
 }
 
-// Run can be repeated, and then continues with the images that are left.
-func (c storeRename) Run(ctx context.Context, out io.Writer) error {
-	return c.withStores(ctx, func(ctx context.Context, w *storage.Admin) error {
-		list, err := c.selectImages(ctx, w)
-		if err != nil {
-			return err
-		}
-		if c.DryRun {
-			warnings := make([]string, len(list))
-			return storage.RunJobs(ctx, make([]storage.Job, len(list)), func(ctx context.Context, i int) error {
-				warnings[i] = describeName(ctx, w, list[i].ID, c.Store)
-				return nil
-			}, func(i int, _ error) error {
-				fmt.Fprintln(out, list[i].ID)
-				fmt.Fprint(os.Stderr, warnings[i]) // scripts read the ids
-				return nil
-			})
-		}
-		if len(list) > 0 {
-			if err := checkReplacing(ctx, w, c.Store); err != nil {
-				return err
-			}
-		}
-		jobs, renamed, failed := newImageJobs(out, "renaming", 1, list), 0, 0
-		err = jobs.run(ctx, func(ctx context.Context, i int, progress func(int)) error {
-			return w.GiveName(ctx, list[i].ID, c.Store, progress)
-		}, func(i int, err error) error {
-			if err == nil {
-				renamed++
-			} else {
-				failed++
-				fmt.Fprintf(jobs, "%s: %v\n", list[i].ID, err)
-			}
+// Do can be repeated, and then continues with the images that are left.
+func (c Rename) Do(ctx context.Context, w *storage.Admin, out, stderr io.Writer) error {
+	list, err := c.selectImages(ctx, w)
+	if err != nil {
+		return err
+	}
+	if c.DryRun {
+		warnings := make([]string, len(list))
+		return storage.RunJobs(ctx, make([]storage.Job, len(list)), func(ctx context.Context, i int) error {
+			warnings[i] = describeName(ctx, w, list[i].ID, c.Store)
+			return nil
+		}, func(i int, _ error) error {
+			fmt.Fprintln(out, list[i].ID)
+			fmt.Fprint(stderr, warnings[i]) // scripts read the ids
 			return nil
 		})
-		if err != nil {
-			return errStopped(renamed, len(list))
+	}
+	if len(list) > 0 {
+		if err := checkReplacing(ctx, w, c.Store); err != nil {
+			return err
 		}
-		fmt.Fprintf(out, "%d renamed, %d failed\n", renamed, failed)
-		if failed > 0 {
-			return fmt.Errorf("%d images were not renamed", failed)
+	}
+	jobs, renamed, failed := newImageJobs(out, "renaming", 1, list), 0, 0
+	err = jobs.run(ctx, func(ctx context.Context, i int, progress func(int)) error {
+		return w.GiveName(ctx, list[i].ID, c.Store, progress)
+	}, func(i int, err error) error {
+		if err == nil {
+			renamed++
+		} else {
+			failed++
+			fmt.Fprintf(jobs, "%s: %v\n", list[i].ID, err)
 		}
 		return nil
 	})
+	if err != nil {
+		return errStopped(renamed, len(list))
+	}
+	fmt.Fprintf(out, "%d renamed, %d failed\n", renamed, failed)
+	if failed > 0 {
+		return fmt.Errorf("%d images were not renamed", failed)
+	}
+	return nil
 }
 
 // describeName returns a line if Ironic would not get the correct data of an image.
@@ -77,7 +75,7 @@ func describeName(ctx context.Context, w *storage.Admin, imageID, store string) 
 }
 
 // selectImages returns the images that need a new name. It omits those in the private folders of other nodes.
-func (c storeRename) selectImages(ctx context.Context, w *storage.Admin) (list []image.Image, err error) {
+func (c Rename) selectImages(ctx context.Context, w *storage.Admin) (list []image.Image, err error) {
 	st, err := w.FindStore(c.Store)
 	if err != nil {
 		return nil, err
@@ -89,7 +87,7 @@ func (c storeRename) selectImages(ctx context.Context, w *storage.Admin) (list [
 		return nil, fmt.Errorf("store %s can't rename data: that needs the type file, rbd or swift, "+
 			"without read_only, multi_tenant and trial", c.Store)
 	}
-	if c.Images, err = findImageIDs(ctx, w.DB, c.Images); err != nil {
+	if c.Images, err = imagenames.FindIDs(ctx, w.DB, c.Images); err != nil {
 		return nil, err
 	}
 	var all []image.Image
