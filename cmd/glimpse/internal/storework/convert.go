@@ -123,14 +123,13 @@ func (c Convert) selectImages(ctx context.Context, w *storage.Admin, stderr io.W
 		return nil, err
 	}
 	rule := w.Stores().ByID(c.Store).RawRule
-	isNamed := func(m image.Image) bool { return slices.Contains(c.Images, m.ID) }
-	err = w.ForEachImage(ctx, func(m image.Image) error {
+	isNamed := len(c.Images) > 0
+	err = forEachImage(ctx, w, c.Images, func(m image.Image) error {
 		in := w.Stores().In(m, c.Store)
-		//mutate:replace cmd/glimpse.TestStoreCommandsChangeOnlySelectedData !isNamed(m) => !isNamed(m) && false
-		if len(in) == 0 || len(c.Images) > 0 && !isNamed(m) {
+		if len(in) == 0 {
 			return nil
 		}
-		if reason := skipReason(m, rule); reason != nil && !isNamed(m) {
+		if reason := skipReason(m, rule); reason != nil && !isNamed {
 			printSkipped(stderr, m, reason)
 			return nil
 		}
@@ -139,7 +138,7 @@ func (c Convert) selectImages(ctx context.Context, w *storage.Admin, stderr io.W
 		case err != nil:
 		case here:
 			list = append(list, m)
-		case isNamed(m):
+		case isNamed:
 			return w.ExplainOtherNode(ctx, m, c.Store)
 		default:
 			printSkipped(stderr, m, w.ExplainOtherNode(ctx, m, c.Store))

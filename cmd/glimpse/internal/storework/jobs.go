@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 
 	"glimpse/cmd/glimpse/internal/progress"
@@ -59,6 +60,24 @@ func (j *imageJobs) Write(p []byte) (int, error) {
 	_ = j.bar.Clear()
 	j.mu.Unlock()
 	return j.out.Write(p)
+}
+
+// forEachImage calls fn in the order of the ids. Without ids, it takes all images with data.
+func forEachImage(ctx context.Context, w *storage.Admin, ids []string, fn func(image.Image) error) error {
+	//mutate:true cmd/glimpse.TestStoreCommandsChangeOnlySelectedData
+	if len(ids) == 0 {
+		return w.ForEachImage(ctx, fn)
+	}
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
+		m, err := w.DB.Get(ctx, id)
+		if err == nil {
+			err = fn(m)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func errStopped(done, total int) error {

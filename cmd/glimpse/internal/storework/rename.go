@@ -92,8 +92,8 @@ func (c Rename) selectImages(ctx context.Context, w *storage.Admin) (list []imag
 	}
 	var all []image.Image
 	missing := slices.Clone(c.Images)
-	err = w.ForEachImage(ctx, func(m image.Image) error {
-		if len(w.Stores().In(m, c.Store)) == 0 || len(c.Images) > 0 && !slices.Contains(c.Images, m.ID) {
+	err = forEachImage(ctx, w, c.Images, func(m image.Image) error {
+		if len(w.Stores().In(m, c.Store)) == 0 {
 			return nil
 		}
 		switch here, err := isReadableHere(ctx, w, w.Stores().In(m, c.Store)); {
