@@ -65,7 +65,7 @@ func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Dispos
 			w.setUploadState(a, registry.UploadClean)
 			return nil
 		}
-		//mutate:false proxy/operations.TestCopyOfDatabaseDeletesNothing
+		//mutate:false TestTrialGetsNoPermissionForDeadUpload
 		if refusal != nil { // the image is queued again, and the data waits
 			return nil
 		}

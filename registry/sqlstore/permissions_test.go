@@ -108,3 +108,22 @@ func TestRestoredDatabaseHasNoOwner(t *testing.T) {
 		checkRefusal(t, "a new node", startNode(t, Config{URL: url}, "new"), registry.ErrCopiedDatabase)
 	})
 }
+
+// A trial ends a dead upload, so that its user can repeat it. The data may belong to the original cloud.
+func TestTrialGetsNoPermissionForDeadUpload(t *testing.T) {
+	for _, isTrial := range []bool{false, true} {
+		dbtest.RunOnEngines(t, func(t *testing.T, url string) {
+			db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
+			m := dbtest.CreateImage(t, db, dbtest.NewQueuedImage())
+			up, err := db.BeginUpload(ctx, m.ID, "main", "n1")
+			testkit.Must(t, err)
+			testkit.Must(t, db.SaveLocator(ctx, up.Token, image.Secret("file:///"+m.ID+"-"+up.Token)))
+			dbtest.ExecAll(t, db.pool, "UPDATE glimpse_uploads SET lease_until = 1")
+			may, err := openDB(t, Config{URL: url, Trial: isTrial}).ReapUpload(ctx, up.Token)
+			status := dbtest.GetImage(t, db, m.ID).Status
+			if err != nil || (may == registry.KeepObject) != isTrial || status != image.Queued {
+				t.Errorf("trial: %t; the permission is %d, and the image is %s: %v", isTrial, may, status, err)
+			}
+		})
+	}
+}
