@@ -13,6 +13,8 @@
 //
 // An upload has a key that nobody else uses. In a Publisher, its object can get Glance's name instead.
 //
+// S3 and Swift receive several parts at the same time; see PartWriter. A PartWindow finds their number.
+//
 // A WriteWatch finds out whether a store is full or read-only. It deletes only its own test objects.
 //
 // A crash can leave unfinished uploads behind. Pending lists them, and Abort removes them.
@@ -35,7 +37,7 @@
 //	                        a fetch that finds no origin           once
 //	                        a failed read in ownfolder.go          once, as a fetch
 //	origin: Copies.Next     the read, under another cache key      once for each location
-//	origin: transfer        a parallel read for a copy             once, as a stream
+//	origin: transfer        a parallel read for a copy or a check  once, as a stream
 //
 // WithoutRetries turns off slowDown, Retries.Call and resumingReader. Failover needs a manifest and a second location.
 // After a silence of 10 s, each node of a detour gets only 3 s. If a node is unreachable or can't find the origin,

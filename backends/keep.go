@@ -90,8 +90,6 @@ func createNew(key string, create func() (Writer, error)) (Writer, error) {
 	}
 	// Other methods of the writer stay hidden, such as those that give the object another name.
 	switch w := w.(type) {
-	case ParallelPartWriter:
-		return struct{ ParallelPartWriter }{w}, nil
 	case PartWriter:
 		return struct{ PartWriter }{w}, nil
 	case SparseWriter:

@@ -39,7 +39,7 @@ func PlanParts(configured, size int64, mayGrow bool) (PartPlan, error) {
 // partSizeFor returns the smallest multiple of unit with which count parts hold size bytes.
 func partSizeFor(size, count, unit int64) int64 { return (max(size-1, 0)/count/unit + 1) * unit }
 
-// Fit implements ParallelPartWriter.FitParts.
+// Fit implements PartWriter.FitParts.
 func (p *PartPlan) Fit(largestObject, largestPart int64) {
 	if p.grows {
 		needed := partSizeFor(largestObject-smallParts*p.first, MaxParts-smallParts, p.first)

@@ -41,7 +41,7 @@ func writeTestObject(ctx context.Context, s Store, size int64, log *slog.Logger)
 		return false, question.Err()
 	}
 	answers = errors.Is(err, ErrNotFound)
-	if err := writeRandom(w, size); err != nil {
+	if _, err := io.CopyN(w, rand.Reader, size); err != nil { // no store can compress this data
 		return answers, err
 	}
 	_, err = w.Commit(ctx)
@@ -51,21 +51,4 @@ func writeTestObject(ctx context.Context, s Store, size int64, log *slog.Logger)
 		log.Warn("a test object could not be removed from the store", "key", key, "error", left)
 	}
 	return answers, err
-}
-
-// writeRandom sends data that no store can compress.
-func writeRandom(w Writer, size int64) error {
-	parts, ok := w.(PartWriter)
-	if !ok {
-		_, err := io.CopyN(w, rand.Reader, size)
-		return err
-	}
-	data := make([]byte, min(size, parts.PartSize()))
-	_, _ = rand.Read(data) // never fails
-	for ; size > 0; size -= int64(len(data)) {
-		if err := parts.WritePart(data[:min(size, int64(len(data)))]); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -3,21 +3,43 @@ package mem
 import (
 	"context"
 	"fmt"
+	"sync"
+	"time"
 
 	"glimpse/backends"
+	"glimpse/cachestore/chunk"
 )
 
 // PartStore is a Store that receives objects in parts, as S3 and Swift do.
 type PartStore struct {
 	*Store
+	Delay time.Duration // until the answer to a part; set it before the first upload
+
 	partSize int64
+	parts    struct {
+		sync.Mutex
+		running, most int
+	}
 }
 
 // partsPerSize is the number of parts after which the part size doubles.
 const partsPerSize = 4
 
 // NewWithParts returns an empty store. The size of its first parts is part.
-func NewWithParts(id string, part int64) *PartStore { return &PartStore{New(id), part} }
+func NewWithParts(id string, part int64) *PartStore {
+	return &PartStore{Store: New(id), partSize: part}
+}
+
+// MostParts returns the largest number of parts that have waited for their answers at the same time.
+func (s *PartStore) MostParts() int { return s.addRunning(0) }
+
+func (s *PartStore) addRunning(n int) (most int) {
+	s.parts.Lock()
+	defer s.parts.Unlock()
+	s.parts.running += n
+	s.parts.most = max(s.parts.most, s.parts.running)
+	return s.parts.most
+}
 
 // Caps returns the abilities of a Store, with the part size.
 func (s *PartStore) Caps() backends.Caps {
@@ -32,28 +54,44 @@ func (s *PartStore) Create(ctx context.Context, key string, size int64) (backend
 	if err != nil {
 		return nil, err
 	}
-	return &partWriter{PublicWriter: w.(backends.PublicWriter), part: s.partSize}, nil
+	return &partWriter{s: s, PublicWriter: w.(backends.PublicWriter), part: s.partSize}, nil
 }
 
 type partWriter struct {
 	backends.PublicWriter
-	buffer backends.PartBuffer
+	s      *PartStore
+	stream backends.PartStream
 	part   int64
 	parts  int
 	last   bool
 }
 
-func (w *partWriter) PartSize() int64 { return w.part }
+var _ backends.PartWriter = (*partWriter)(nil)
+
+func (w *partWriter) PartSize() int64              { return w.part }
+func (w *partWriter) FitParts(_, _ int64)          {}
+func (w *partWriter) AwaitRoom(int64)              {}
+func (w *partWriter) BorrowFrom(lend chunk.Lender) { w.stream.BorrowFrom(lend) }
 
 func (w *partWriter) Write(p []byte) (int, error) {
 	if _, err := w.PublicWriter.Write(nil); err != nil { // begins the upload
 		return 0, err
 	}
-	return w.buffer.Write(w, p)
+	return w.stream.Write(w, p)
 }
 
-// WritePart stores a part. It returns an error if the part before was smaller than PartSize.
-func (w *partWriter) WritePart(bufs ...[]byte) error {
+func (w *partWriter) StartPart(bufs ...[]byte) (wait func() error) {
+	err := w.store(bufs)
+	w.s.addRunning(1)
+	return sync.OnceValue(func() error {
+		defer w.s.addRunning(-1)
+		time.Sleep(w.s.Delay)
+		return err
+	})
+}
+
+// store returns an error if the part before was smaller than PartSize.
+func (w *partWriter) store(bufs [][]byte) error {
 	if w.last {
 		return fmt.Errorf("mem: a part follows the last part")
 	}
@@ -75,8 +113,13 @@ func (w *partWriter) WritePart(bufs ...[]byte) error {
 }
 
 func (w *partWriter) Commit(ctx context.Context) (backends.Locator, error) {
-	if err := w.buffer.Flush(w); err != nil {
+	if err := w.stream.Flush(w); err != nil {
 		return backends.Locator{}, err
 	}
 	return w.PublicWriter.Commit(ctx)
+}
+
+func (w *partWriter) Cancel() error {
+	w.stream.Drop()
+	return w.PublicWriter.Cancel()
 }

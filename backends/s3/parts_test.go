@@ -46,7 +46,7 @@ func TestPartsAreSignedForServersWithoutChecksums(t *testing.T) {
 			})
 			w := createObject(t, t.Context(), s, "k", -1)
 			for range 2 {
-				testkit.Must(t, w.WritePart(make([]byte, MinPart)))
+				testkit.Must(t, w.StartPart(make([]byte, MinPart))())
 			}
 			if signed.Load() != 2 || unsigned.Load() != 1 {
 				t.Errorf("%d parts were signed, %d were not", signed.Load(), unsigned.Load())
@@ -77,7 +77,7 @@ func TestChecksumsAreOmittedForServersThatRefuseThem(t *testing.T) {
 			for _, key := range []string{"a", "b"} {
 				w := createObject(t, t.Context(), s, key, -1)
 				for range 2 {
-					testkit.Must(t, w.WritePart(make([]byte, MinPart)))
+					testkit.Must(t, w.StartPart(make([]byte, MinPart))())
 				}
 			}
 			if refused.Load() == 0 || refused.Load() > 2 || unsigned.Load() != 0 {

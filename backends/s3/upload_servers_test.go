@@ -98,7 +98,7 @@ func TestUploadSurvivesServerFaults(t *testing.T) {
 				{data[MinPart : 2*MinPart-1], data[2*MinPart-1 : 2*MinPart]},
 				{data[2*MinPart:]},
 			} {
-				testkit.Must(t, w.WritePart(part...))
+				testkit.Must(t, w.StartPart(part...)())
 			}
 			at, err := w.Commit(t.Context())
 			testkit.Must(t, err)
@@ -137,11 +137,11 @@ func TestCancelledUploadLeavesNothing(t *testing.T) {
 	s := openStore(t, c)
 	w := createObject(t, ctx, s, "k", -1)
 	part := make([]byte, MinPart)
-	testkit.Must(t, w.WritePart(part))
+	testkit.Must(t, w.StartPart(part)())
 	if countUploads(t, base) != 1 {
 		t.Fatal("no upload is running")
 	}
-	if err := w.WritePart(part); !errors.Is(err, context.Canceled) {
+	if err := w.StartPart(part)(); !errors.Is(err, context.Canceled) {
 		t.Errorf("the part ends with %v", err)
 	}
 	if err := w.Cancel(); err != nil {
@@ -168,7 +168,7 @@ func TestAbortIsRepeatedUntilUploadIsGone(t *testing.T) {
 		return true
 	})
 	w := createObject(t, t.Context(), openStore(t, c), "k", -1)
-	testkit.Must(t, w.WritePart(make([]byte, 10)))
+	testkit.Must(t, w.StartPart(make([]byte, 10))())
 	if err := w.Cancel(); err != nil {
 		t.Error(err)
 	}
@@ -193,7 +193,7 @@ func TestInvalidPartsAreRefused(t *testing.T) {
 		var err error
 		for _, n := range sizes {
 			if err == nil {
-				err = w.WritePart(make([]byte, n))
+				err = w.StartPart(make([]byte, n))()
 			}
 		}
 		if err == nil {
@@ -205,7 +205,7 @@ func TestInvalidPartsAreRefused(t *testing.T) {
 		if err := w.Cancel(); err != nil {
 			t.Error(err)
 		}
-		if err := w.WritePart([]byte("x")); err == nil {
+		if err := w.StartPart([]byte("x"))(); err == nil {
 			t.Errorf("%s: written after its end", name)
 		}
 	}

@@ -1,12 +1,14 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
 
 	"glimpse/backends"
+	"glimpse/cachestore/chunk"
 )
 
 // Create prepares an upload. It sends no request before the first Write.
@@ -20,28 +22,31 @@ func (s *Store) Create(ctx context.Context, key string, size int64) (backends.Wr
 	if err != nil {
 		return nil, fmt.Errorf("s3: %w", err)
 	}
-	w := &writer{s: s, ctx: ctx, key: key, at: s.locator(key), size: size, plan: plan}
+	w := &writer{s: s, key: key, at: s.locator(key), size: size, plan: plan}
+	w.ctx, w.stop = context.WithCancelCause(ctx)
 	w.parts.Window = s.window
 	return w, nil
 }
 
-var _ backends.ParallelPartWriter = (*writer)(nil)
+var _ backends.PartWriter = (*writer)(nil)
 
 type writer struct {
 	s            *Store
-	ctx          context.Context // for the writes
+	ctx          context.Context         // for the writes
+	stop         context.CancelCauseFunc // ends ctx
 	key          string
 	at           backends.Locator // constant, because the registry stores it before the first byte
 	size         int64
 	sent         int64 // bytes in all parts that were begun
-	buffered     int64 // bytes in buffer
 	plan         backends.PartPlan
-	buffer       backends.PartBuffer
+	stream       backends.PartStream
 	upload       *upload // nil before the first Write
 	lastPartSent bool    // a part was smaller than PartSize
 	done         bool
 	parts        backends.PartGroup
 }
+
+var errEnded = errors.New("s3: the upload has already ended")
 
 // startUpload begins the upload once. It returns ErrExists before any data is sent.
 func (w *writer) startUpload(ctx context.Context) error {
@@ -49,7 +54,7 @@ func (w *writer) startUpload(ctx context.Context) error {
 		return err
 	}
 	if w.done {
-		return errors.New("s3: the upload has already ended")
+		return errEnded
 	}
 	err := w.s.retry(ctx, func() error {
 		_, err := w.s.headObject(ctx, w.s.ownObject(w.key))
@@ -70,10 +75,13 @@ func (w *writer) startUpload(ctx context.Context) error {
 	return w.parts.Fail(err)
 }
 
-// FitParts implements backends.ParallelPartWriter.
+// FitParts implements backends.PartWriter.
 func (w *writer) FitParts(largestObject, largestPart int64) { w.plan.Fit(largestObject, largestPart) }
 
-// AwaitRoom implements backends.ParallelPartWriter.
+// BorrowFrom implements backends.PartWriter.
+func (w *writer) BorrowFrom(lend chunk.Lender) { w.stream.BorrowFrom(lend) }
+
+// AwaitRoom implements backends.PartWriter.
 func (w *writer) AwaitRoom(size int64) { w.parts.AwaitRoom(size) }
 
 // PartSize returns the size of the next part.
@@ -90,13 +98,10 @@ func (w *writer) Write(p []byte) (int, error) {
 	if err := w.startUpload(w.ctx); err != nil {
 		return 0, err
 	}
-	if err := w.checkSize(w.buffered + int64(len(p))); err != nil {
+	if err := w.checkSize(w.stream.Buffered() + int64(len(p))); err != nil {
 		return 0, err
 	}
-	before := w.sent
-	n, err := w.buffer.Write(w, p)
-	w.buffered += int64(n) - (w.sent - before)
-	return n, err
+	return w.stream.Write(w, p)
 }
 
 // checkSize returns an error if the upload exceeds its announced size.
@@ -107,28 +112,23 @@ func (w *writer) checkSize(more int64) error {
 	return w.parts.Err()
 }
 
-// WritePart sends one part.
-func (w *writer) WritePart(bufs ...[]byte) error { return w.startPart(w.ctx, bufs)() }
-
 // StartPart begins to send one part.
-func (w *writer) StartPart(bufs ...[]byte) (wait func() error) { return w.startPart(w.ctx, bufs) }
-
-func (w *writer) startPart(ctx context.Context, bufs [][]byte) (wait func() error) {
-	n, err := w.checkPart(ctx, bufs)
+func (w *writer) StartPart(bufs ...[]byte) (wait func() error) {
+	n, err := w.checkPart(bufs)
 	if n == 0 || err != nil {
 		return func() error { return err }
 	}
 	w.lastPartSent = n < w.PartSize()
 	w.sent += n
 	p := w.upload.addPart()
-	return w.parts.Start(ctx, n, func(ctx context.Context, c backends.Call) error {
+	return w.parts.Start(w.ctx, n, func(ctx context.Context, c backends.Call) error {
 		return w.upload.sendPart(ctx, c, p, bufs)
 	})
 }
 
 // checkPart returns the size of a part, or an error if the part is not allowed.
-func (w *writer) checkPart(ctx context.Context, bufs [][]byte) (n int64, err error) {
-	if err := w.startUpload(ctx); err != nil {
+func (w *writer) checkPart(bufs [][]byte) (n int64, err error) {
+	if err := w.startUpload(w.ctx); err != nil {
 		return 0, err
 	}
 	for _, b := range bufs {
@@ -151,31 +151,24 @@ func (w *writer) checkPart(ctx context.Context, bufs [][]byte) (n int64, err err
 	return n, w.parts.Fail(err)
 }
 
-// commitWriter sends the last part with the context of Commit.
-type commitWriter struct {
-	*writer
-	ctx context.Context
-}
-
-func (f commitWriter) WritePart(bufs ...[]byte) error { return f.startPart(f.ctx, bufs)() }
-
 // Locator returns the location that the object has after Commit.
 func (w *writer) Locator() backends.Locator { return w.at }
 
 // Commit sends the last part and completes the upload.
 func (w *writer) Commit(ctx context.Context) (backends.Locator, error) {
-	switch err := w.parts.Wait(); {
+	switch err := w.parts.Err(); {
 	case err != nil:
 		return backends.Locator{}, err
 	case w.done:
-		return backends.Locator{}, errors.New("s3: the upload has already ended")
+		return backends.Locator{}, errEnded
 	case ctx.Err() != nil:
 		return backends.Locator{}, context.Cause(ctx)
 	}
 	if err := w.startUpload(ctx); err != nil {
 		return backends.Locator{}, err
 	}
-	if err := w.buffer.Flush(commitWriter{w, ctx}); err != nil {
+	defer context.AfterFunc(ctx, func() { w.stop(context.Cause(ctx)) })()
+	if err := cmp.Or(w.stream.Flush(w), w.parts.Wait()); err != nil {
 		return backends.Locator{}, err
 	}
 	if w.size >= 0 && w.sent != w.size {
@@ -189,6 +182,7 @@ func (w *writer) Commit(ctx context.Context) (backends.Locator, error) {
 		return backends.Locator{}, err
 	}
 	w.done = true
+	w.stop(errEnded)
 	return w.Locator(), nil
 }
 
@@ -198,8 +192,9 @@ func (w *writer) Cancel() error {
 		return nil
 	}
 	w.done = true
-	_ = w.parts.Fail(errors.New("s3: the upload has already ended"))
-	w.buffer = backends.PartBuffer{}
+	_ = w.parts.Fail(errEnded)
+	w.stop(errEnded)
+	w.stream.Drop()
 	if w.upload == nil {
 		return nil
 	}

@@ -48,10 +48,10 @@ func TestUploadEndsWithSegmentInFlight(t *testing.T) {
 			data := backendtest.MakeData(2*part + 1)
 			created, err := s.Create(t.Context(), "k", -1)
 			testkit.Must(t, err)
-			w := created.(backends.ParallelPartWriter)
+			w := created.(backends.PartWriter)
 			first := w.StartPart(data[:part])
 			<-arrived
-			testkit.Must(t, errors.Join(w.WritePart(data[part:2*part]), w.WritePart(data[2*part:])))
+			testkit.Must(t, errors.Join(w.StartPart(data[part:2*part])(), w.StartPart(data[2*part:])()))
 			if end == "abort" {
 				testkit.Must(t, s.Abort(t.Context(), w.Locator()))
 			}

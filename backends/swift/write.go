@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/cachestore/chunk"
 	"glimpse/registry/pause"
 )
 
@@ -44,7 +45,7 @@ func (s *Store) newWriter(ctx context.Context, p objectRef, size int64) (backend
 	return w, nil
 }
 
-var _ backends.ParallelPartWriter = (*writer)(nil)
+var _ backends.PartWriter = (*writer)(nil)
 
 // writer uploads an object in segments.
 type writer struct {
@@ -62,7 +63,7 @@ type writer struct {
 
 	plan            backends.PartPlan
 	parts           backends.PartGroup
-	buffer          backends.PartBuffer
+	stream          backends.PartStream
 	markerRequested bool   // the marker may exist
 	markerExists    bool   // the marker exists
 	lastPartSent    bool   // a part was smaller than PartSize
@@ -75,10 +76,13 @@ type writer struct {
 
 func (w *writer) Locator() backends.Locator { return w.at }
 
-// FitParts implements backends.ParallelPartWriter.
+// FitParts implements backends.PartWriter.
 func (w *writer) FitParts(largestObject, largestPart int64) { w.plan.Fit(largestObject, largestPart) }
 
-// AwaitRoom implements backends.ParallelPartWriter.
+// BorrowFrom implements backends.PartWriter.
+func (w *writer) BorrowFrom(lend chunk.Lender) { w.stream.BorrowFrom(lend) }
+
+// AwaitRoom implements backends.PartWriter.
 func (w *writer) AwaitRoom(size int64) { w.parts.AwaitRoom(size) }
 
 // PartSize returns the size of the next part.
@@ -91,7 +95,7 @@ func (w *writer) Write(p []byte) (int, error) {
 	if w.size >= 0 && w.written+int64(len(p)) > w.size {
 		return 0, w.sizeError()
 	}
-	return w.buffer.Write(w, p)
+	return w.stream.Write(w, p)
 }
 
 func (w *writer) sizeError() error {
@@ -170,9 +174,6 @@ func (s *Store) checkConditionalPut(ctx context.Context, p objectRef, c request)
 	return nil
 }
 
-// WritePart sends a segment, with retries.
-func (w *writer) WritePart(bufs ...[]byte) error { return w.StartPart(bufs...)() }
-
 // StartPart begins to send a segment.
 func (w *writer) StartPart(bufs ...[]byte) (wait func() error) {
 	n := int64(0)
@@ -233,7 +234,7 @@ func (w *writer) Commit(ctx context.Context) (backends.Locator, error) {
 	}
 	err := w.startUpload(ctx)
 	if err == nil {
-		err = w.buffer.Flush(w)
+		err = w.stream.Flush(w)
 	}
 	if err == nil {
 		err = w.parts.Fail(w.finishUpload(ctx))
@@ -355,6 +356,7 @@ func (w *writer) Cancel() error {
 	}
 	w.stop(errEnded)
 	_ = w.parts.Wait() // a running part could create its segment after the removal
+	w.stream.Drop()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), cancelTimeout)
 	defer cancel()
 	if w.objectRequested {
@@ -373,7 +375,7 @@ func (w *writer) Cancel() error {
 		}
 	}
 	if err == nil {
-		w.done, w.small, w.buffer = true, nil, backends.PartBuffer{}
+		w.done, w.small = true, nil
 	}
 	return err
 }

@@ -41,7 +41,7 @@ func (e *examination) repair(ctx context.Context, wrong []int) outcome {
 	}
 	// Without this chunk, no object is begun.
 	if len(wrong) > 0 {
-		if _, err := e.findChunk(ctx, wrong[0]); err != nil {
+		if _, _, err := e.findChunk(ctx, wrong[0]); err != nil {
 			return e.reportFailure(ctx, err)
 		}
 	}
@@ -74,39 +74,76 @@ func (e *examination) reportFailure(ctx context.Context, err error) outcome {
 }
 
 // writeCorrect writes all data. The wrong chunks come from other places.
-func (e *examination) writeCorrect(ctx context.Context, w io.Writer, wrong []int) error {
-	for i := range e.config.Geometry.ChunkCount(e.t.Object.Size) {
-		var data []byte
-		if _, isWrong := slices.BinarySearch(wrong, i); !isWrong {
-			data, _ = e.readChunk(ctx, e.current(), i) // after an error, there may still be a copy
+func (e *examination) writeCorrect(ctx context.Context, w io.Writer, wrong []int) (err error) {
+	for i, count := 0, e.config.Geometry.ChunkCount(e.t.Object.Size); i < count; {
+		k, _ := slices.BinarySearch(wrong, i)
+		end := count
+		if k < len(wrong) {
+			end = wrong[k]
 		}
-		if data == nil {
-			var err error
-			if data, err = e.findChunk(ctx, i); err != nil {
-				return err
-			}
+		if i, err = e.copyCorrect(ctx, w, e.current(), i, end); err != nil || i == count {
+			return err
 		}
-		if _, err := w.Write(data); err != nil {
+		data, from, err := e.findChunk(ctx, i)
+		if err == nil {
+			_, err = w.Write(data)
+		}
+		if i++; err == nil && from != nil { // this location probably has the next wrong chunks, too
+			i, err = e.copyCorrect(ctx, w, *from, i, e.endOfDamage(wrong, i))
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// findChunk returns a chunk from another location, or from the caches of the nodes. The error is errNoCopy only if all
-// locations could be asked.
-func (e *examination) findChunk(ctx context.Context, index int) ([]byte, error) {
+// endOfDamage returns the first chunk from index on that is not wrong, or that has only zeros and needs no read.
+func (e *examination) endOfDamage(wrong []int, index int) int {
+	k, _ := slices.BinarySearch(wrong, index)
+	for ; k < len(wrong) && wrong[k] == index && e.manifest.digest(index) != (chunk.Digest{}); k++ {
+		index++
+	}
+	return index
+}
+
+// copyCorrect writes the chunks of a location from first until end, or until one is wrong or unreadable. It returns
+// the first chunk that it has not written. The error is that of w.
+func (e *examination) copyCorrect(
+	ctx context.Context, w io.Writer, from origin.Resolved, first, end int,
+) (next int, err error) {
+	if first == end {
+		return first, nil
+	}
+	g, size := e.config.Geometry, e.t.Object.Size
+	c := &chunk.Collector{Geometry: g, Size: size, Index: first, Take: func(index int, data []byte) error {
+		//mutate:false TestRepairComparesEachChunkAgain
+		if e.verified(index, data) == nil {
+			return chunk.ErrCorrupt
+		}
+		_, err = w.Write(data)
+		return err
+	}}
+	off := g.ChunkOffset(first)
+	// After an error of the read, there may still be a copy.
+	_, _ = e.config.Origin.ReadRange(ctx, from, off, min(g.ChunkOffset(end), size)-off, pause.NewWriter(ctx, c))
+	return c.Index, err
+}
+
+// findChunk returns a chunk from another location, or from the caches of the nodes. from is nil unless this node has
+// read a store. The error is errNoCopy only if all locations could be asked.
+func (e *examination) findChunk(ctx context.Context, index int) (data []byte, from *origin.Resolved, err error) {
 	if e.manifest.digest(index) == (chunk.Digest{}) {
-		return make([]byte, e.config.Geometry.ChunkLen(index, e.t.Object.Size)), nil
+		return make([]byte, e.config.Geometry.ChunkLen(index, e.t.Object.Size)), nil, nil
 	}
 	missing := errNoCopy
 	for _, l := range e.config.Origin.InReadOrder(e.m) {
 		if l.ID == e.l.ID {
 			continue
 		}
-		data, err := e.readCopy(ctx, l, index)
+		data, from, err := e.readCopy(ctx, l, index)
 		if data != nil {
-			return data, nil
+			return data, from, nil
 		}
 		//mutate:false TestRepairWaitsForSilentCopy
 		if origin.IsOutage(err) {
@@ -114,28 +151,32 @@ func (e *examination) findChunk(ctx context.Context, index int) ([]byte, error) 
 		}
 	}
 	if data, _ := e.readCache(ctx, e.t.Object, index); data != nil {
-		return data, nil
+		return data, nil, nil
 	}
 	if ctx.Err() != nil {
-		return nil, context.Cause(ctx)
+		return nil, nil, context.Cause(ctx)
 	}
-	return nil, missing
+	return nil, nil, missing
 }
 
-// readCopy returns a chunk from another location of the image, or nil.
-func (e *examination) readCopy(ctx context.Context, l image.Location, index int) ([]byte, error) {
+// readCopy is findChunk for one location. data is nil if the chunk is wrong.
+func (e *examination) readCopy(
+	ctx context.Context, l image.Location, index int,
+) (data []byte, from *origin.Resolved, err error) {
 	near, err := e.config.Origin.IsNear(ctx, l)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	r, err := e.config.Origin.ResolveLocation(ctx, e.m, l)
 	if err != nil || r.Object.Size != e.t.Object.Size {
-		return nil, err
+		return nil, nil, err
 	}
 	if !near { // another node reads the store
-		return e.readCache(ctx, r.Object, index)
+		data, err = e.readCache(ctx, r.Object, index)
+		return data, nil, err
 	}
-	return e.readChunk(ctx, r, index)
+	data, err = e.readChunk(ctx, r, index)
+	return data, &r, err
 }
 
 // readCache returns a chunk from the caches of the nodes, or nil if it is wrong.

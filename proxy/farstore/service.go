@@ -54,6 +54,8 @@ type Config struct {
 	// IsMember reports whether a node may send all calls to this one. Nodes on hypervisors may not.
 	IsMember func(ctx context.Context, node string) bool
 	Tasks    Tasks
+	// Origin returns the reader of this node's stores, which is opened after the Service.
+	Origin   func() *origin.Source
 	SendRate *pause.Rate // limits the data that other nodes read; may be nil
 }
 

@@ -15,6 +15,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/mem"
 	"glimpse/bench/testkit"
+	"glimpse/cachestore/chunk"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -52,7 +53,10 @@ func (oneWorker) LiveNodes(context.Context) ([]registry.NodeRow, error)        {
 func newSites(t *testing.T, db Registry, st origin.Store, local backends.Store) *sites {
 	s := &sites{t: t, db: db, isMember: true}
 	st.ID, st.Zone = "far", "site"
+	source := origin.New(origin.Config{Geometry: chunk.Geometry{ChunkSize: 64}})
+	source.SetBuffers(origin.NewCommandMemory(64))
 	s.worker = New(Config{
+		Origin:   func() *origin.Source { return source },
 		Registry: db, NodeID: "worker", Zone: "site", Tasks: s, IsMember: func(context.Context, string) bool { return s.isMember },
 	})
 	s.worker.Wrap(st)

@@ -1,6 +1,7 @@
 package farstore
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"io"
@@ -8,8 +9,10 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/cachestore/chunk"
 	"glimpse/proxy/origin"
 	"glimpse/registry/image"
+	"glimpse/registry/pause"
 )
 
 // Serve answers the call of another node, whose id is from. It returns when that node closes the connection or is silent, or
@@ -73,7 +76,7 @@ func (c *call) answer(ctx context.Context, q message) error {
 	var err error
 	switch q.Op {
 	case opStat, opInUse, opOpen:
-		return c.answerAt(ctx, st.Backend, q)
+		return c.answerAt(ctx, st, q)
 	case opCreate:
 		return c.write(ctx, st, q)
 	case opDirect:
@@ -96,7 +99,7 @@ func (c *call) answer(ctx context.Context, q message) error {
 }
 
 // answerAt is answer for the calls about a location.
-func (c *call) answerAt(ctx context.Context, store backends.Store, q message) error {
+func (c *call) answerAt(ctx context.Context, st origin.Store, q message) error {
 	at, err := c.findLocator(ctx, q.At)
 	//mutate:false TestWorkerDoesNothingWithoutRecord
 	if err != nil {
@@ -106,17 +109,17 @@ func (c *call) answerAt(ctx context.Context, store backends.Store, q message) er
 	switch q.Op {
 	case opStat:
 		var info backends.Info
-		info, err = store.Stat(ctx, at)
+		info, err = st.Backend.Stat(ctx, at)
 		a.Size, a.Validator = info.Size, []byte(info.Validator)
 	case opInUse:
-		a.InUse, err = backends.InUse(ctx, store, at)
+		a.InUse, err = backends.InUse(ctx, st.Backend, at)
 	case opOpen:
 		if q.Purpose == backends.PurposeAudit {
 			ctx = backends.WithPurpose(ctx, q.Purpose)
 		}
 		var r io.ReadCloser
 		//mutate:replace TestFarReadNoticesChangedObject string(q.Validator) => ""
-		if r, err = store.Open(ctx, at, string(q.Validator), q.Off, q.Size); err == nil {
+		if r, err = c.open(ctx, st, at, string(q.Validator), q); err == nil {
 			defer r.Close()
 			c.reply(a, nil)
 			a.Op, err = opEnd, c.sendObject(ctx, r)
@@ -124,6 +127,30 @@ func (c *call) answerAt(ctx context.Context, store backends.Store, q message) er
 	}
 	c.reply(a, err)
 	return nil
+}
+
+// open reads for checks and copies in the same way as for those of this node. The reads for a cache are small, and
+// their node sends several of them at once.
+func (c *call) open(
+	ctx context.Context, st origin.Store, at backends.Locator, validator string, q message,
+) (io.ReadCloser, error) {
+	if q.Purpose != backends.PurposeAudit || q.Size <= 0 {
+		return st.Backend.Open(ctx, at, validator, q.Off, q.Size)
+	}
+	object := origin.Resolved{Store: &st, Locator: at, Object: chunk.Object{Validator: validator}}
+	body := pause.Pipe(ctx, func(ctx context.Context, w io.Writer) error {
+		_, err := c.cfg.Origin().ReadRange(ctx, object, q.Off, q.Size, w)
+		return err
+	})
+	r := bufio.NewReader(body)
+	if _, err := r.Peek(1); err != nil { // the caller can still turn to another worker
+		_ = body.Close() // never fails
+		return nil, err
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{r, body}, nil
 }
 
 func (c *call) sendObject(ctx context.Context, r io.Reader) error {

@@ -236,9 +236,8 @@ func (s *Service) checkChanged(ctx context.Context, m image.Image, l image.Locat
 	if !hasHash(m) {
 		return s.replacePin(ctx, p)
 	}
-	a.Object.Validator = "" // the hash proves the data
 	d := s.NewDigestsFor(m, a.Object)
-	if _, err := s.cfg.Origin.ReadAll(ctx, a.Resolved, d); err != nil {
+	if _, err := s.cfg.Origin.ReadAll(ctx, a.ProvenByHash(), d); err != nil {
 		return err
 	}
 	d.Finish()

@@ -155,19 +155,32 @@ func (a *attempt) transfer(ctx context.Context, t *copySource, p *verifier, o Co
 			return backends.Locator{}, err
 		}
 	}
+	return a.writeObject(ctx, func(ctx context.Context, w io.Writer) error {
+		if err := t.writeTo(ctx, io.MultiWriter(waitingWriter(o.Wait), p, w, progressWriter(o.Progress))); err != nil {
+			return err
+		}
+		return p.requireGood(ctx)
+	})
+}
+
+// filler writes all data of an object. It returns an error unless all of it is correct.
+type filler = func(context.Context, io.Writer) error
+
+// writeObject creates, fills and commits an object whose data no cache keeps.
+func (a *attempt) writeObject(ctx context.Context, fill filler) (at backends.Locator, err error) {
 	if err := a.create(ctx); err != nil {
-		return backends.Locator{}, err
+		return at, err
 	}
-	var part int64
 	if w, ok := a.out.(backends.PartWriter); ok {
-		part = w.PartSize()
+		release, err := a.s.origin.ReservePart(ctx, min(w.PartSize(), a.u.Announced))
+		if err != nil {
+			return at, err
+		}
+		defer release()
+		a.s.origin.LendParts(a.st, w)
 	}
-	t.lend = s.lender(part)
-	if err := t.writeTo(ctx, io.MultiWriter(waitingWriter(o.Wait), p, refusing{a}, progressWriter(o.Progress))); err != nil {
-		return backends.Locator{}, err
-	}
-	if err := p.requireGood(ctx); err != nil {
-		return backends.Locator{}, err
+	if err := fill(ctx, refusing{a}); err != nil {
+		return at, err
 	}
 	return a.commit(ctx)
 }
@@ -275,7 +288,9 @@ func (s *Service) IsReplaceable(m image.Image, l image.Location) bool {
 // transaction adds the new location. With replace, the transaction also removes l. The reaper deletes the damaged object days
 // later. fill writes the data, and returns an error unless all of it is correct. After an error, the record is unchanged, and the
 // written data is removed at once or by the reaper.
-func (s *Service) StoreAgain(ctx context.Context, m image.Image, l image.Location, t origin.Audited, replace bool, fill func(context.Context, io.Writer) error) error {
+func (s *Service) StoreAgain(
+	ctx context.Context, m image.Image, l image.Location, t origin.Audited, replace bool, fill filler,
+) error {
 	return s.storeAgain(ctx, m, l, t, replacement{removesOld: replace}, fill)
 }
 
@@ -286,7 +301,7 @@ type replacement struct {
 }
 
 func (s *Service) storeAgain(
-	ctx context.Context, m image.Image, l image.Location, t origin.Audited, r replacement, fill func(context.Context, io.Writer) error,
+	ctx context.Context, m image.Image, l image.Location, t origin.Audited, r replacement, fill filler,
 ) error {
 	if limit := s.cfg.Limits.Locations; !r.removesOld && limit >= 0 && len(m.Locations) >= limit {
 		return errTooManyLocations(m)
@@ -313,14 +328,10 @@ func (s *Service) storeAgain(
 }
 
 // writeWith writes and commits the object, and proves that the store returns the right data.
-func (a *attempt) writeWith(ctx context.Context, t origin.Audited, fill func(context.Context, io.Writer) error) (at backends.Locator, validator string, err error) {
-	if err := a.create(ctx); err != nil {
-		return at, "", err
-	}
-	if err := fill(ctx, refusing{a}); err != nil {
-		return at, "", err
-	}
-	if at, err = a.commit(ctx); err != nil {
+func (a *attempt) writeWith(
+	ctx context.Context, t origin.Audited, fill filler,
+) (at backends.Locator, validator string, err error) {
+	if at, err = a.writeObject(ctx, fill); err != nil {
 		return at, "", err
 	}
 	info, err := a.st.Backend.Stat(ctx, at)

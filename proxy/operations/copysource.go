@@ -28,7 +28,6 @@ type copySource struct {
 	origin.Resolved
 	s    *Service
 	m    image.Image
-	lend origin.Lender
 	body chunk.Body // nil: the store is read
 }
 
@@ -85,7 +84,7 @@ func (c *copySource) writeTo(ctx context.Context, w io.Writer) error {
 
 // readStore continues through the cache if the store fails on this node, because other nodes then read it.
 func (c *copySource) readStore(ctx context.Context, out *copyOutput) error {
-	_, err := c.s.origin.Transfer(ctx, c.Resolved, c.lend, out)
+	_, err := c.s.origin.Transfer(ctx, c.Resolved, out)
 	//mutate:true cmd/tests/systest.TestSickNodeFailsNoCopy
 	//mutate:replace TestCopyContinuesThroughCacheOnlyAfterFaultOfThisNode out.err != nil => false
 	if err == nil || out.err != nil || ctx.Err() != nil || c.s.cfg.Cache == nil || !c.s.origin.OthersMayRead(c.Resolved, err) {

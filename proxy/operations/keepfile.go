@@ -89,14 +89,8 @@ func (u secondUpload) copyFile(ctx context.Context, o stored) (at backends.Locat
 	}
 	u.u.Announced = o.size
 	err = u.writeLeased(ctx, func(ctx context.Context) error {
-		if err := u.create(ctx); err != nil {
-			return err
-		}
 		file := u.s.setUploaded(u.s.newStoredFile(ctx, o.size), u.st, o)
-		if err := file.copyTo(refusing{u.attempt}); err != nil {
-			return err
-		}
-		if at, err = u.commit(ctx); err != nil {
+		if at, err = u.writeObject(ctx, file.copyTo); err != nil {
 			return err
 		}
 		if info, err = u.st.Backend.Stat(ctx, at); err != nil {

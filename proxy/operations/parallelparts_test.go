@@ -45,16 +45,13 @@ func (w *plannedWriter) FitParts(object, part int64) { w.plan.Fit(object, part) 
 func (w *plannedWriter) AwaitRoom(int64)             {}
 func (w *plannedWriter) PartSize() int64             { return w.plan.Size(w.parts) }
 
-func (w *plannedWriter) WritePart(bufs ...[]byte) error {
-	if w.parts++; w.parts > backends.MaxParts {
-		return backends.ErrTooManyParts
-	}
-	_, err := w.Write(bytes.Join(bufs, nil))
-	return err
-}
+func (w *plannedWriter) BorrowFrom(chunk.Lender) {}
 
 func (w *plannedWriter) StartPart(bufs ...[]byte) func() error {
-	err := w.WritePart(bufs...)
+	err := backends.ErrTooManyParts
+	if w.parts++; w.parts <= backends.MaxParts {
+		_, err = w.Write(bytes.Join(bufs, nil))
+	}
 	return func() error { time.Sleep(time.Microsecond); return err }
 }
 

@@ -29,7 +29,6 @@ const minPartRoom = 16
 type partSender struct {
 	meter   *meter.Meter // may be nil
 	p       *pipeline
-	start   func(bufs ...[]byte) (wait func() error)
 	w       backends.PartWriter
 	explain func(error) error // converts the errors of w
 	size    int64             // of the current part
@@ -39,9 +38,8 @@ type partSender struct {
 	sending errgroup.Group
 	failed  atomic.Bool
 
-	parallel backends.ParallelPartWriter // nil: the store accepts one part at a time
-	allBytes *atomic.Int64               // of the parts that are being sent from the same memory
-	spare    Buffers                     // may be nil
+	allBytes *atomic.Int64 // of the parts that all uploads are sending
+	spare    chunk.Lender  // may be nil
 
 	// Parts whose blocks may still be in use, the oldest first. The reader of the body uses them.
 	reading *heldPart
@@ -57,27 +55,21 @@ type heldPart struct {
 
 func newPartSender(p *pipeline, w backends.PartWriter, a *attempt) *partSender {
 	s := &partSender{p: p, w: w, meter: a.meter, explain: a.writeError, size: w.PartSize(), next: make(chan int64, 1)}
-	if s.allBytes = &a.s.partBytes; a.s.cfg.Cache == nil {
-		s.allBytes = new(atomic.Int64) // each upload of a command has its own memory
+	s.allBytes = &a.s.partBytes
+	if spare := a.s.cfg.Buffers; spare != nil {
+		s.spare = spare.Lend
 	}
-	s.start = func(bufs ...[]byte) func() error {
-		defer s.meter.Begin(meter.Store).End()
-		err := s.check(w.WritePart(bufs...))
-		return func() error { return err }
-	}
-	if w, ok := w.(backends.ParallelPartWriter); ok {
-		s.parallel, s.spare = w, a.s.cfg.Buffers
-		w.FitParts(a.s.cfg.Limits.SizeCap, int64(a.s.uploadQuota())*p.chunk*3/4) // leaves memory to other uploads
-		s.start = func(bufs ...[]byte) func() error {
-			wait := w.StartPart(bufs...)
-			return func() error {
-				defer s.meter.Begin(meter.Store).End()
-				return s.check(wait())
-			}
-		}
-	}
+	w.FitParts(a.s.cfg.Limits.SizeCap, int64(a.s.uploadQuota())*p.chunk*3/4) // leaves memory to other uploads
 	s.next <- s.size
 	return s
+}
+
+func (s *partSender) start(bufs ...[]byte) (wait func() error) {
+	stored := s.w.StartPart(bufs...)
+	return func() error {
+		defer s.meter.Begin(meter.Store).End()
+		return s.check(stored())
+	}
 }
 
 // check ends the upload if a part has failed.
@@ -91,9 +83,7 @@ func (s *partSender) check(err error) error {
 
 // beginPart waits until the store is fast enough for another part.
 func (s *partSender) beginPart(size, room int64) {
-	if s.parallel != nil {
-		s.parallel.AwaitRoom(size)
-	}
+	s.w.AwaitRoom(size)
 	if s.reading != nil {
 		s.parts = append(s.parts, s.reading)
 	}
@@ -110,11 +100,10 @@ func (p *pipeline) acquire(ctx context.Context, size int64) ([]chunk.Buffer, err
 	for _, part := range s.parts {
 		sum += part.size
 	}
-	for len(s.parts) > 0 &&
-		(s.parallel == nil || sum > minPartRoom*p.chunk && max(sum, s.allBytes.Load()+size) > s.room) {
+	for len(s.parts) > 0 && sum > minPartRoom*p.chunk && max(sum, s.allBytes.Load()+size) > s.room {
 		//mutate:false TestUploadBorrowsOnlyBeyondItsRoom
-		if s.spare != nil && s.allBytes.Load()+size > s.room {
-			if bufs := borrow(s.spare, n); bufs != nil {
+		if s.allBytes.Load()+size > s.room {
+			if bufs := s.spare.Borrow(size); bufs != nil {
 				s.reading.size = 0
 				return bufs, nil
 			}
@@ -125,19 +114,6 @@ func (p *pipeline) acquire(ctx context.Context, size int64) ([]chunk.Buffer, err
 	}
 	s.reading.size = size
 	return p.keep.AcquireBuffers(ctx, n)
-}
-
-// borrow returns n buffers, or none.
-func borrow(from Buffers, n int) (bufs []chunk.Buffer) {
-	for range n {
-		b := from.Lend()
-		if b == nil {
-			release(bufs)
-			return nil
-		}
-		bufs = append(bufs, b)
-	}
-	return bufs
 }
 
 func (s *partSender) run(in <-chan *block) error {
@@ -218,12 +194,6 @@ func (p *pipeline) readParts(ctx context.Context, a *attempt) error {
 			return err
 		}
 		index += len(bufs)
-	}
-}
-
-func release(bufs []chunk.Buffer) {
-	for _, b := range bufs {
-		b.Release()
 	}
 }
 
@@ -354,7 +324,7 @@ func (g *partBuffer) spill(ctx context.Context) {
 	for _, b := range g.sent {
 		b.buf, b.data = nil, nil
 	}
-	release(g.bufs)
+	chunk.Release(g.bufs)
 	g.bufs = nil
 }
 
@@ -394,7 +364,7 @@ func (g *partBuffer) reload(ctx context.Context) error {
 	g.bufs = bufs
 	for i := range bufs {
 		if err := g.a.s.temp.ReadAt(ctx, g.file, g.chunk(i, g.n), int64(i)*g.p.chunk); err != nil {
-			release(bufs)
+			chunk.Release(bufs)
 			g.bufs = nil
 			return fileError(err)
 		}
@@ -408,7 +378,7 @@ func (g *partBuffer) reload(ctx context.Context) error {
 func (g *partBuffer) close() {
 	g.over = true
 	if g.bufs != nil {
-		release(g.bufs[len(g.sent):])
+		chunk.Release(g.bufs[len(g.sent):])
 	}
 	if g.file != nil {
 		g.a.s.temp.Go(func() { _ = g.file.Close() }) // its data is no longer needed
@@ -422,12 +392,12 @@ func fileError(err error) error {
 	return image.Wrap(image.Unavailable, fmt.Errorf("temporary file of a slow upload: %w", err), "The service has no room for slow uploads now.")
 }
 
-// commandBuffers is the number of chunks that an upload of a command holds at the same time. A command has no cache.
+// commandBuffers is the number of chunks that all uploads of a command hold together. A command has no cache.
 const commandBuffers = 32
 
 func (s *Service) newWriter(token, store string, memoryOnly bool) chunk.Writer {
 	if s.cfg.Cache == nil {
-		return memoryWriter{s.cfg.Geometry.ChunkSize, semaphore.NewWeighted(commandBuffers)}
+		return memoryWriter{s.cfg.Geometry.ChunkSize, s.commandMemory}
 	}
 	w := s.cfg.Cache.NewWriter(token, memoryOnly)
 	if shared, ok := w.(chunk.SharingWriter); ok && s.sharesUploadQuota(store) {

@@ -25,8 +25,8 @@ func partedBench(t *testing.T, change func(*mem.PartStore) backends.Store) (*ben
 	return b, s
 }
 
-func TestUploadBuffersAtMostOnePart(t *testing.T) {
-	for _, size := range []int{0, 1, 63, 64, 65, part - 1, part, part + 1, 4 * part, 4*part + 1, 7 * part} {
+func TestUploadInPartsHoldsFewBuffers(t *testing.T) {
+	for _, size := range []int{0, 1, 63, 64, 65, part - 1, part, part + 1, 4 * part, 4*part + 1, 7 * part, 12 * part} {
 		for _, announced := range []int64{int64(size), -1} {
 			b, _ := partedBench(t, func(s *mem.PartStore) backends.Store { return s })
 			data := backendtest.MakeData(size)
@@ -37,11 +37,8 @@ func TestUploadBuffersAtMostOnePart(t *testing.T) {
 			if got, err := b.read(m); err != nil || !bytes.Equal(got, data) {
 				t.Errorf("%d bytes, %d announced: read %d, %v", size, announced, len(got), err)
 			}
-			held, want := b.cache.most, 2
-			if size >= 4*part {
-				want = 4 // from then on parts are twice as large
-			}
-			if b.cache.lent() != 0 || held > want || announced > 0 && size < part && held != (size+63)/64 {
+			held := b.cache.most
+			if b.cache.lent() != 0 || held > minPartRoom || announced > 0 && size < part && held != (size+63)/64 {
 				t.Errorf("%d bytes, %d announced: %d buffers in use at once, %d not released", size, announced, held, b.cache.lent())
 			}
 		}
@@ -67,11 +64,11 @@ type failingWriter struct {
 	parts *int
 }
 
-func (w failingWriter) WritePart(bufs ...[]byte) error {
+func (w failingWriter) StartPart(bufs ...[]byte) func() error {
 	if *w.parts++; *w.parts == 2 {
-		return backends.ErrFull
+		return func() error { return backends.ErrFull }
 	}
-	return w.PartWriter.WritePart(bufs...)
+	return w.PartWriter.StartPart(bufs...)
 }
 
 // counted counts the bytes read from a body.
@@ -90,10 +87,10 @@ func TestRefusedPartStopsReadingBody(t *testing.T) {
 	parts := 0
 	b, _ := partedBench(t, func(s *mem.PartStore) backends.Store { return failingStore{s, &parts} })
 	m, body := b.queued(nil), &counted{Reader: bytes.NewReader(make([]byte, 100*part))}
-	if _, err := b.upload(m, body, -1); image.KindOf(err) != image.TooLarge || parts != 2 {
+	if _, err := b.upload(m, body, -1); image.KindOf(err) != image.TooLarge || parts < 2 {
 		t.Errorf("got %v after %d parts", err, parts)
 	}
-	if body.n > 2*part {
+	if body.n > 64*(minPartRoom+4) {
 		t.Errorf("%d bytes were read", body.n)
 	}
 	b.clean(m.ID)

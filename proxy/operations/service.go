@@ -19,6 +19,8 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
+
+	"golang.org/x/sync/semaphore"
 )
 
 // Cache is the part of the cache that this package uses.
@@ -55,7 +57,7 @@ type Config struct {
 	Origin    *origin.Source
 	Stores    *origin.Stores
 	Cache     Cache
-	Buffers   Buffers // may be nil
+	Buffers   origin.Buffers // for further parts of uploads; may be nil
 	Hashing   *hashing.Service
 	HashLimit *hashing.Limit
 	Geometry  chunk.Geometry
@@ -93,8 +95,9 @@ type Service struct {
 
 	conversions, earlyConversions *pause.Slots // see maxConversions
 
-	partBytes    atomic.Int64 // of the parts that all uploads are sending
-	failedScrubs atomic.Value // of the last run of Scrub
+	commandMemory *semaphore.Weighted // see commandBuffers
+	partBytes     atomic.Int64        // of the parts that all uploads are sending
+	failedScrubs  atomic.Value        // of the last run of Scrub
 }
 
 // New returns a Service.
@@ -110,7 +113,8 @@ func New(c Config) (*Service, error) {
 	})
 	return &Service{
 		cfg: c, twins: guard, origin: c.Origin, stores: c.Stores, temp: gate.New(gate.Config{}),
-		conversions: pause.NewSlots(maxConversions, 1), earlyConversions: pause.NewSlots(maxConversions, 1),
+		commandMemory: semaphore.NewWeighted(commandBuffers),
+		conversions:   pause.NewSlots(maxConversions, 1), earlyConversions: pause.NewSlots(maxConversions, 1),
 	}, nil
 }
 

@@ -15,6 +15,7 @@ import (
 	"glimpse/proxy/signature"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/pause"
 )
 
 // Staging is an upload whose data becomes a part of the image later, when it is imported.
@@ -177,13 +178,9 @@ func (s *Service) OpenVerified(ctx context.Context, m image.Image) (body io.Read
 	if err != nil {
 		return nil, 0, origin.UserError(err)
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	r, w := io.Pipe()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
+	return pause.Pipe(ctx, func(ctx context.Context, w io.Writer) error {
 		p := s.newProof(m, t)
-		_, err := s.origin.Transfer(ctx, t, s.lender(0), io.MultiWriter(p, w))
+		_, err := s.origin.Transfer(ctx, t, io.MultiWriter(p, w))
 		if err == nil {
 			var v Verdict
 			if v, err = p.conclude(ctx); err == nil && !v.Good() {
@@ -191,25 +188,10 @@ func (s *Service) OpenVerified(ctx context.Context, m image.Image) (body io.Read
 			}
 		}
 		if err != nil {
-			err = origin.UserError(err)
+			return origin.UserError(err)
 		}
-		_ = w.CloseWithError(err) // never fails
-	}()
-	return &verifiedBody{PipeReader: r, cancel: cancel, done: done}, t.Object.Size, nil
-}
-
-type verifiedBody struct {
-	*io.PipeReader
-	cancel context.CancelFunc
-	done   chan struct{}
-}
-
-// Close ends the reading and waits for its end.
-func (b *verifiedBody) Close() error {
-	b.cancel()
-	err := b.PipeReader.Close()
-	<-b.done
-	return err
+		return nil
+	}), t.Object.Size, nil
 }
 
 // DeleteRemoved deletes the data of locations that have left the record. After an error, the reaper tries again.

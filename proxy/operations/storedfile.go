@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"hash/maphash"
@@ -18,6 +19,8 @@ import (
 const (
 	// maxLoaded is the number of chunks that a storedFile keeps.
 	maxLoaded = 8
+	// maxReadRun is the number of chunks that one read gets at the same time.
+	maxReadRun = maxLoaded / 2
 	// sumBlock is the size of a block with a checksum.
 	sumBlock = 64 << 10
 )
@@ -45,6 +48,7 @@ type storedFile struct {
 	loaded   []*loadedChunk
 	sums     map[int64][]uint64 // of the blocks of chunks that were read, by the index of the chunk
 	seed     maphash.Seed
+	rereads  int           // of blocks
 	latest   int64         // greatest index that was read
 	received int64         // number of chunks that receive has got
 	more     chan struct{} // closed when it gets the next one
@@ -231,23 +235,53 @@ func (f *storedFile) loadStored(index int64) *loadedChunk {
 		f.mu.Unlock()
 		return c
 	}
-	c := &loadedChunk{index: index, ready: make(chan struct{})}
-	if len(f.loaded) == maxLoaded {
-		f.loaded = slices.Delete(f.loaded, 0, 1)
+	run := make([]*loadedChunk, f.runLength(index))
+	for i := range run {
+		run[i] = &loadedChunk{index: index + int64(i), ready: make(chan struct{})}
 	}
-	f.loaded = append(f.loaded, c)
+	f.loaded = append(f.loaded, run...)
+	f.loaded = slices.Delete(f.loaded, 0, max(len(f.loaded)-maxLoaded, 0))
 	f.mu.Unlock()
-	c.data, c.err = f.readChunk(index)
-	sums := f.sumBlocks(c.data)
+	c := f.newCollector(index, func(i int, data []byte) error {
+		f.finishLoad(run[int64(i)-index], slices.Clone(data), f.checkChunk(i, data))
+		return nil
+	})
+	off := index * f.chunk
+	_, err := f.source(f.ctx, f.at, off, min(int64(len(run))*f.chunk, f.size-off), c)
+	for _, rest := range run[int64(c.Index)-index:] {
+		f.finishLoad(rest, nil, cmp.Or(err, io.ErrUnexpectedEOF))
+	}
+	return run[0]
+}
+
+// runLength returns the number of chunks to read from index on. Only a reader that goes through the file in order gets
+// further chunks, because these displace others. The caller has locked f.mu.
+func (f *storedFile) runLength(index int64) (n int64) {
+	isKnown := func(i int64) bool {
+		return f.sums[i] != nil || slices.ContainsFunc(f.loaded, func(c *loadedChunk) bool { return c.index == i })
+	}
+	isInOrder := isKnown(index-1) && f.rereads <= len(f.sums)
+	for n = 1; isInOrder && n < maxReadRun && (index+n)*f.chunk < f.size && !isKnown(index+n); {
+		n++
+	}
+	return n
+}
+
+func (f *storedFile) finishLoad(c *loadedChunk, data []byte, err error) {
+	c.data, c.err = data, err
+	sums := f.sumBlocks(data)
 	f.mu.Lock()
-	if c.err != nil { // the next read tries again
+	defer f.mu.Unlock()
+	if err != nil { // the next read tries again
 		f.loaded = slices.DeleteFunc(f.loaded, func(other *loadedChunk) bool { return other == c })
 	} else {
-		f.sums[index] = sums
+		f.sums[c.index] = sums
 	}
-	f.mu.Unlock()
 	close(c.ready)
-	return c
+}
+
+func (f *storedFile) newCollector(first int64, take func(index int, data []byte) error) *chunk.Collector {
+	return &chunk.Collector{Geometry: chunk.Geometry{ChunkSize: f.chunk}, Size: f.size, Index: int(first), Take: take}
 }
 
 func (f *storedFile) sumBlocks(data []byte) (sums []uint64) {
@@ -261,6 +295,7 @@ func (f *storedFile) sumBlocks(data []byte) (sums []uint64) {
 func (f *storedFile) writeBlocks(ctx context.Context, w io.Writer, index, skip, n int64) (int64, error) {
 	f.mu.Lock()
 	sums := f.sums[index]
+	f.rereads++
 	f.mu.Unlock()
 	begin, off := skip/sumBlock, index*f.chunk
 	end := min((skip+n+sumBlock-1)/sumBlock*sumBlock, f.chunk, f.size-off)
@@ -276,37 +311,30 @@ func (f *storedFile) writeBlocks(ctx context.Context, w io.Writer, index, skip, 
 	return int64(k), err
 }
 
-// copyTo writes the whole file, with the memory of one chunk.
-func (f *storedFile) copyTo(w io.Writer) error {
-	for index := int64(0); index*f.chunk < f.size; index++ {
-		data, err := f.readChunk(index)
+// copyTo writes the whole file. It compares each chunk with its digest first.
+func (f *storedFile) copyTo(ctx context.Context, w io.Writer) error {
+	_, err := f.source(ctx, f.at, 0, f.size, f.newCollector(0, func(index int, data []byte) error {
+		err := f.checkChunk(index, data)
 		if err == nil {
 			_, err = w.Write(data)
 		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+		return err
+	}))
+	return err
 }
 
-// readChunk reads a chunk. The error is chunk.ErrCorrupt if it has another digest than before.
-func (f *storedFile) readChunk(index int64) ([]byte, error) {
-	off := index * f.chunk
-	data, err := f.read(f.ctx, off, min(f.chunk, f.size-off))
-	if err != nil {
-		return data, err
-	}
-	s, err := f.segment(f.ctx, int(index/chunk.SegmentChunks))
+// checkChunk returns chunk.ErrCorrupt if a chunk has another digest than before.
+func (f *storedFile) checkChunk(index int, data []byte) error {
+	s, err := f.segment(f.ctx, index/chunk.SegmentChunks)
 	if err != nil || s == nil {
-		return data, err
+		return err
 	}
-	want, zero, known := s.Digest(int(index % chunk.SegmentChunks))
+	want, zero, known := s.Digest(index % chunk.SegmentChunks)
 	//mutate:replace TestConversionLeavesForeignAndDamagedData known && => known && false &&
 	if known && (zero != chunk.IsZero(data) || !zero && blake3.Sum256(data) != want) {
-		return nil, chunk.ErrCorrupt
+		return chunk.ErrCorrupt
 	}
-	return data, nil
+	return nil
 }
 
 func (f *storedFile) read(ctx context.Context, off, n int64) ([]byte, error) {

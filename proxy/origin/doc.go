@@ -5,6 +5,9 @@
 // the size and the validator of a location. The last two come from the first request to the store, and the registry keeps them
 // (a pin). OpenRange then reads from the store.
 //
+// Copies, checks and repairs read past the cache, with ReadAll or Transfer (transfer.go). These reads and the further
+// parts of the writes share the memory for optional work (memory.go).
+//
 // Guarantees:
 //   - A cache key contains a hash only if Glimpse has computed this hash itself. Otherwise the owner of an image could claim
 //     the hash of another image and read its data.

@@ -29,9 +29,16 @@ type Resolved struct {
 	identity string    // of the location
 	checksum *string   // of the record
 	isUsers  bool      // see Store.IsUsers
+	isProven bool      // see ProvenByHash
 	lostKey  chunk.Key // the content key, if its manifest is damaged or lost
 
 	siblings *[]image.Location // all locations of the image; nil: it has only this one
+}
+
+// ProvenByHash returns a location that is read in any version, because the caller compares a hash of all data.
+func (r Resolved) ProvenByHash() Resolved {
+	r.Object.Validator, r.isProven = "", true
+	return r
 }
 
 // FindLocation returns the image and the location to which an object refers. If the image has no

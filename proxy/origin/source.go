@@ -67,6 +67,7 @@ type Source struct {
 	damagedManifests sync.Map // keys of manifests
 	transferWidths   sync.Map // by the ids of stores
 	unsaved          unsavedHashes
+	buffers          Buffers      // see SetBuffers
 	loadManifest     LoadManifest // nil: see SetLoadManifest
 	peers            Peers        // nil: see SetPeers
 	checkChanged     CheckChanged // nil: see SetCheckChanged
@@ -80,7 +81,7 @@ func New(c Config) *Source {
 	c.Geometry = cmp.Or(c.Geometry, chunk.DefaultGeometry)
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	s := &Source{cfg: c, stores: c.Stores, resolved: newLRU[resolvedEntry](), failures: newLRU[time.Time]()}
-	s.judged = newLRU[string]()
+	s.judged, s.buffers = newLRU[string](), noBuffers{}
 	s.wrongChunks, _ = lru.New[storedChunk, time.Time](maxWrongChunks)
 	s.accesses, _ = lru.New[accessKey, *access](maxAccesses) // fails only for a size of 0
 	s.tasks.ctx, s.tasks.cancel = context.WithCancel(context.Background())

@@ -224,13 +224,8 @@ func (s *stream) Close() error {
 	return err
 }
 
-// ReadAll copies all data of one location to w. It checks stores, so it never continues from another location.
-func (s *Source) ReadAll(ctx context.Context, r Resolved, w io.Writer) (int64, error) {
-	return s.ReadRange(ctx, r, 0, r.Object.Size, w)
-}
-
-// ReadRange is ReadAll for n bytes from off.
-func (s *Source) ReadRange(ctx context.Context, r Resolved, off, n int64, w io.Writer) (int64, error) {
+// readOnce copies n bytes from off with one request.
+func (s *Source) readOnce(ctx context.Context, r Resolved, off, n int64, w io.Writer) (int64, error) {
 	ctx = backends.WithPurpose(ctx, backends.PurposeAudit)
 	c := candidate{Resolved: r, validator: r.Object.Validator}
 	reader, err := c.open(ctx, r.Object, off, n)

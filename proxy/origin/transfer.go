@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
+	"sync"
 	"time"
 
 	"glimpse/backends"
@@ -25,21 +27,38 @@ const (
 	quotaTime = time.Minute
 )
 
-// Lender returns a buffer without waiting, or nil.
-type Lender func() chunk.Buffer
+// ReadAll copies all data of one location to w. It checks stores, so it reads no cache, and never continues from
+// another location. It reads several chunks at the same time if that helps.
+func (s *Source) ReadAll(ctx context.Context, r Resolved, w io.Writer) (int64, error) {
+	return s.ReadRange(ctx, r, 0, r.Object.Size, w)
+}
 
-// Transfer is ReadAll for copies. It reads no chunks of zeros, so it finds no damage there. With the buffers of lend,
-// which may be nil, it reads several chunks at the same time. The caller compares the data with its manifest.
-func (s *Source) Transfer(ctx context.Context, r Resolved, lend Lender, w io.Writer) (n int64, err error) {
-	t := &transfer{s: s, r: r, to: w, lend: lend, streamChunks: firstStream, ended: make(chan struct{}, 1)}
-	if lend != nil {
-		t.width = s.transferWidthOf(r)
+// ReadRange is ReadAll for n bytes from off.
+func (s *Source) ReadRange(ctx context.Context, r Resolved, off, n int64, w io.Writer) (int64, error) {
+	if n <= s.cfg.Geometry.ChunkSize {
+		return s.readOnce(ctx, r, off, n, w)
 	}
-	t.fallback = backends.FallbackOf(r.Store.Backend)
-	t.wide, t.giveWay = context.WithCancel(ctx)
+	t := s.newTransfer(ctx, r, off, w)
 	defer t.dropQueue()
-	err = t.run(ctx)
+	err := t.finish(ctx, off, off+n)
+	return t.written - off, err
+}
+
+// Transfer is ReadAll for copies. It reads no chunks of zeros, so it finds no damage there. The caller compares the
+// data with its manifest.
+func (s *Source) Transfer(ctx context.Context, r Resolved, w io.Writer) (int64, error) {
+	t := s.newTransfer(ctx, r, 0, w)
+	defer t.dropQueue()
+	t.isCompared = r.Hashed
+	err := t.runWithHoles(ctx)
 	return t.written, err
+}
+
+func (s *Source) newTransfer(ctx context.Context, r Resolved, off int64, w io.Writer) *transfer {
+	t := &transfer{s: s, r: r, to: w, written: off, streamChunks: firstStream, ended: make(chan struct{}, 1)}
+	t.width, t.fallback = s.transferWidthOf(r), backends.FallbackOf(r.Store.Backend)
+	t.wide, t.giveWay = context.WithCancel(ctx)
+	return t
 }
 
 // transfer writes the data of one location in order.
@@ -47,7 +66,6 @@ type transfer struct {
 	s     *Source
 	r     Resolved
 	to    io.Writer
-	lend  Lender
 	width *transferWidth // nil: one request at a time
 
 	fallback *backends.Fallback // may be nil
@@ -57,8 +75,9 @@ type transfer struct {
 
 	queue        []*chunkRead  // not written yet; zeros fill the gaps
 	ended        chan struct{} // one of the requests has ended
-	lacksDigests bool          // the manifest is incomplete
-	written      int64
+	ahead        int           // see isFarAhead
+	isCompared   bool          // see backends.WithCompared
+	written      int64         // the offset of the next byte
 	streamChunks int64
 }
 
@@ -70,7 +89,8 @@ type chunkRead struct {
 	err    error
 }
 
-func (t *transfer) run(ctx context.Context) error {
+// runWithHoles writes the whole object.
+func (t *transfer) runWithHoles(ctx context.Context) error {
 	s, r := t.s, t.r
 	g, size := s.cfg.Geometry, r.Object.Size
 	count := g.ChunkCount(size)
@@ -84,7 +104,7 @@ func (t *transfer) run(ctx context.Context) error {
 			if segment, err = s.Segment(ctx, r.Object.Key, i/chunk.SegmentChunks, count); err != nil {
 				segment = nil // all chunks are read
 			}
-			t.lacksDigests = t.lacksDigests || segment == nil || !segment.IsComplete()
+			t.isCompared = t.isCompared && segment != nil && segment.IsComplete()
 		}
 		if segment == nil {
 			return false
@@ -92,6 +112,7 @@ func (t *transfer) run(ctx context.Context) error {
 		_, zero, _ := segment.Digest(i % chunk.SegmentChunks)
 		return zero
 	}
+	mayJump := sync.OnceValue(func() bool { return t.hasRanges(ctx) })
 	var off int64 // the end of the last hole
 	zeros := 0    // number of chunks of zeros directly before i
 	for i := range count + 1 {
@@ -99,7 +120,7 @@ func (t *transfer) run(ctx context.Context) error {
 			zeros++
 			continue
 		}
-		if zeros >= minHole {
+		if zeros >= minHole && (i == count || mayJump()) {
 			if err := t.request(ctx, off, g.ChunkOffset(i-zeros)); err != nil {
 				return err
 			}
@@ -107,14 +128,29 @@ func (t *transfer) run(ctx context.Context) error {
 		}
 		zeros = 0
 	}
-	err := t.request(ctx, off, size)
-	for err == nil && len(t.queue) > 0 {
-		err = t.advance(ctx)
-	}
-	if err != nil {
+	if err := t.finish(ctx, off, size); err != nil {
 		return err
 	}
 	return t.writeZerosUntil(ctx, size)
+}
+
+// hasRanges asks a web server for one byte. Without ranges, the server would send all earlier data again after a hole.
+func (t *transfer) hasRanges(ctx context.Context) bool {
+	if !t.r.Store.Traits.Anonymous {
+		return true
+	}
+	var skipped bytes.Buffer
+	_, err := t.s.readOnce(backends.WithSkippedData(ctx, &skipped), t.r, 1, 1, io.Discard)
+	return err == nil && skipped.Len() == 0
+}
+
+// finish writes the queue and a last range.
+func (t *transfer) finish(ctx context.Context, off, end int64) error {
+	err := t.request(ctx, off, end)
+	for err == nil && len(t.queue) > 0 {
+		err = t.advance(ctx)
+	}
+	return err
 }
 
 // request returns when all data of a range is written or in the queue.
@@ -154,7 +190,7 @@ func (t *transfer) stream(ctx context.Context, off, n int64) error {
 	for end := off + n; ; {
 		mayRepeat := time.Since(t.gaveWay) < quotaTime
 		out := &checkedWriter{Writer: t.to}
-		got, err := t.s.ReadRange(ctx, t.r, t.written, end-t.written, out)
+		got, err := t.s.readOnce(ctx, t.r, t.written, end-t.written, out)
 		t.written += got
 		if !mayRepeat || out.hasFailed || !errors.Is(err, backends.ErrSlowDown) ||
 			pause.For(ctx, min(time.Second+backends.RetryDelay(err), quotaTime)) != nil {
@@ -208,17 +244,20 @@ func (t *transfer) start(ctx context.Context, off, n int64) bool {
 	if t.r.Store.Limited && t.s.accessOf(t.r.Store, t.r.Locator).isAwaited() { // downloads come first
 		return false
 	}
+	if t.isFarAhead() {
+		return false
+	}
 	request, ok := t.width.begin(len(t.queue))
 	if !ok {
 		return false
 	}
-	buf := t.lend()
+	buf := t.s.buffers.Lend()
 	if buf == nil {
 		t.width.end(request, 0)
 		return false
 	}
 	//mutate:true TestTransferReadsEachByteOnceInParallel
-	if t.r.Hashed && !t.lacksDigests {
+	if t.isCompared {
 		ctx = backends.WithCompared(ctx)
 	}
 	c := &chunkRead{off: off, n: n, buf: buf, done: make(chan struct{})}
@@ -233,7 +272,7 @@ func (t *transfer) start(ctx context.Context, off, n int64) bool {
 		defer close(c.done)
 		defer endExtra()
 		began := time.Now()
-		_, c.err = t.s.ReadRange(ctx, once, off, n, bytes.NewBuffer(buf.Bytes()[:0]))
+		_, c.err = t.s.readOnce(ctx, once, off, n, bytes.NewBuffer(buf.Bytes()[:0]))
 		var took time.Duration
 		if c.err == nil && n == t.s.cfg.Geometry.ChunkSize {
 			took = time.Since(began)
@@ -242,6 +281,27 @@ func (t *transfer) start(ctx context.Context, off, n int64) bool {
 		pause.Wake(t.ended)
 	}()
 	return true
+}
+
+// isFarAhead reports whether further requests would only fill memory, because the destination is slower than the store.
+// The queue grows while the destination waits for it. It shrinks again as soon as all its requests have ended.
+func (t *transfer) isFarAhead() bool {
+	switch {
+	case !slices.ContainsFunc(t.queue, (*chunkRead).isRunning):
+		t.ahead = MinTransferWidth
+	case t.queue[0].isRunning():
+		t.ahead = max(t.ahead, len(t.queue)+1)
+	}
+	return len(t.queue) >= t.ahead
+}
+
+func (c *chunkRead) isRunning() bool {
+	select {
+	case <-c.done:
+		return false
+	default:
+		return true
+	}
 }
 
 // advance writes the first chunk of the queue. It returns earlier if there may be room for another request.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/backends/mem"
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/registry/pause"
@@ -30,7 +31,7 @@ func TestTransferDoesNotReadLongHoles(t *testing.T) {
 		testkit.Must(t, err)
 		p.heavy.Offsets, p.heavy.BytesRead = nil, 0
 		var b bytes.Buffer
-		n, err := p.Transfer(t.Context(), r, nil, &b)
+		n, err := p.Transfer(t.Context(), r, &b)
 		if n != size || err != nil || !bytes.Equal(b.Bytes(), data) {
 			t.Errorf("hashed %v: %d bytes, %v", hashed, n, err)
 		}
@@ -43,12 +44,13 @@ func TestTransferDoesNotReadLongHoles(t *testing.T) {
 // lateStore needs a second for each request, and lends the buffers.
 type lateStore struct {
 	backends.Store
-	bench   *bench
-	r       Resolved
-	data    []byte
-	buffers int
-	fault   func(off int64) error // runs under mu
-	onRange func(n int64)         // may be nil
+	bench          *bench
+	r              Resolved
+	data           []byte
+	buffers        int
+	lent, mostLent int
+	fault          func(off int64) error // runs under mu
+	onRange        func(n int64)         // may be nil
 
 	mu                                    sync.Mutex
 	running, most, opens, compared, bytes int
@@ -61,6 +63,12 @@ func newLateStoreWith(t *testing.T, hashed bool, chunks int) *lateStore {
 	clear(s.data[20*64 : 30*64])
 	s.bench = newBench(t, func(c *settings) {
 		s.Store, c.Stores[0].Backend = c.Stores[0].Backend, backends.Retry(s, backends.Retries{Max: 1})
+	})
+	s.bench.SetBuffers(s)
+	t.Cleanup(func() {
+		if s.lent != 0 {
+			t.Errorf("%d buffers are missing", s.lent)
+		}
 	})
 	m := s.bench.foreign(s.data, nil)
 	if hashed {
@@ -96,26 +104,124 @@ func (s *lateStore) Open(ctx context.Context, at backends.Locator, v string, off
 
 type countedBuffer struct {
 	data []byte
-	lent *int
+	from *lateStore
 }
 
 func (b countedBuffer) Bytes() []byte { return b.data }
-func (b countedBuffer) Release()      { *b.lent-- }
 
-// expectTransfer expects the first n bytes, and all buffers back.
+func (b countedBuffer) Release() {
+	b.from.mu.Lock()
+	defer b.from.mu.Unlock()
+	b.from.lent--
+}
+
+func (s *lateStore) LendQuota() int { return 64 }
+
+func (s *lateStore) Lend() chunk.Buffer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.lent == s.buffers {
+		return nil
+	}
+	s.lent, s.mostLent = s.lent+1, max(s.mostLent, s.lent+1)
+	return countedBuffer{make([]byte, 64), s}
+}
+
+// expectTransfer expects the first n bytes. The end of the test expects all buffers back.
 func (s *lateStore) expectTransfer(t *testing.T, n int, want error) {
 	t.Helper()
 	var b bytes.Buffer
-	lent := 0
-	got, err := s.bench.Transfer(t.Context(), s.r, func() chunk.Buffer {
-		if lent == s.buffers {
-			return nil
+	got, err := s.bench.Transfer(t.Context(), s.r, &b)
+	if got != int64(n) || !errors.Is(err, want) || !bytes.Equal(b.Bytes(), s.data[:n]) {
+		t.Errorf("%d of %d bytes: %v", got, n, err)
+	}
+}
+
+func TestCheckReadsAllBytesInParallel(t *testing.T) {
+	for _, off := range []int{0, 70} {
+		synctest.Test(t, func(t *testing.T) {
+			s, b := newLateStore(t, true), new(bytes.Buffer)
+			want := s.data[off:]
+			n, err := s.bench.ReadRange(t.Context(), s.r, int64(off), int64(len(want)), b)
+			if err != nil || n != int64(len(want)) || !bytes.Equal(b.Bytes(), want) {
+				t.Errorf("from %d: %d bytes, %v", off, n, err)
+			}
+			if s.bytes != len(want) || s.most < 32 || s.compared > 0 {
+				t.Errorf("from %d: %d bytes, %d requests at once, %d unconfirmed", off, s.bytes, s.most, s.compared)
+			}
+		})
+	}
+}
+
+func TestCheckFindsObjectThatEndsEarly(t *testing.T) {
+	for _, missing := range []int64{1, 54, 1000} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newLateStore(t, false)
+			s.r.Object.Size += missing
+			n, err := s.bench.ReadAll(t.Context(), s.r, io.Discard)
+			if n != int64(len(s.data)) || !errors.Is(err, io.ErrUnexpectedEOF) {
+				t.Errorf("%d bytes are missing: read %d, %v", missing, n, err)
+			}
+		})
+	}
+}
+
+// slowWriter takes a chunk in a quarter of a second, like an audit with its rate.
+type slowWriter struct{}
+
+func (slowWriter) Write(p []byte) (int, error) {
+	time.Sleep(time.Second / 4)
+	return len(p), nil
+}
+
+func TestSlowDestinationHoldsFewBuffers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, began := newLateStore(t, false), time.Now()
+		_, err := s.bench.ReadAll(t.Context(), s.r, slowWriter{})
+		if took := time.Since(began); err != nil || s.mostLent > 16 || took > 66*time.Second {
+			t.Errorf("%d buffers, %s: %v", s.mostLent, took, err)
 		}
-		lent++
-		return countedBuffer{make([]byte, 64), &lent}
-	}, &b)
-	if got != int64(n) || !errors.Is(err, want) || !bytes.Equal(b.Bytes(), s.data[:n]) || lent != 0 {
-		t.Errorf("%d of %d bytes, %d buffers are missing: %v", got, n, lent, err)
+	})
+}
+
+// rangelessStore is a web server that ignores ranges.
+type rangelessStore struct{ *lateStore }
+
+func (s rangelessStore) Open(ctx context.Context, at backends.Locator, v string, off, n int64) (io.ReadCloser, error) {
+	_, _ = backends.SkippedData(ctx).Write(make([]byte, off))
+	s.bytes += int(off)
+	return s.lateStore.Open(ctx, at, v, off, n)
+}
+
+func TestWebServerWithoutRangesSendsHoles(t *testing.T) {
+	for hasRanges, more := range map[bool]int{true: 1 - 10*64, false: 2} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newLateStore(t, true)
+			if s.r.Store.Traits.Anonymous = true; !hasRanges {
+				s.r.Store.Backend = rangelessStore{s}
+			}
+			if s.expectTransfer(t, len(s.data), nil); s.bytes != len(s.data)+more {
+				t.Errorf("ranges %t: the server has sent %d bytes for %d", hasRanges, s.bytes, len(s.data))
+			}
+		})
+	}
+}
+
+func TestPartsLeaveTheirStoreToDownloads(t *testing.T) {
+	for downloads := range 2 {
+		synctest.Test(t, func(t *testing.T) {
+			s, to := newLateStore(t, false), mem.NewWithParts("m", 2*64)
+			to.Delay = time.Second
+			w, err := to.Create(t.Context(), "key", -1)
+			testkit.Must(t, err)
+			s.bench.accessOf(s.r.Store, s.r.Locator).addWaiting(downloads, 0)
+			s.bench.LendParts(s.r.Store, w.(backends.PartWriter))
+			_, err = w.Write(s.data)
+			testkit.Must(t, err)
+			if _, err := w.Commit(t.Context()); err != nil || (to.MostParts() > 1) != (downloads == 0) {
+				t.Errorf("%d downloads: %d parts at once, %v", downloads, to.MostParts(), err)
+			}
+		})
 	}
 }
 
@@ -264,6 +370,34 @@ func TestTransferWidensAgain(t *testing.T) {
 		}
 		if s.expectTransfer(t, len(s.data), nil); streams != 2 || s.most < 4 {
 			t.Errorf("%d requests at once after %d long streams", s.most, streams)
+		}
+	})
+}
+
+// slowParts needs 4 seconds for a part of 4 chunks.
+type slowParts struct {
+	backends.PartWriter
+	stream backends.PartStream
+}
+
+func (*slowParts) PartSize() int64               { return 4 * 64 }
+func (*slowParts) AwaitRoom(int64)               {}
+func (w *slowParts) Write(p []byte) (int, error) { return w.stream.Write(w, p) }
+
+func (*slowParts) StartPart(...[]byte) func() error {
+	return func() error { time.Sleep(4 * time.Second); return nil }
+}
+
+// A chunk needs its buffer for 5 seconds. So 36 buffers allow 250 chunks in 35 seconds, and one part alone needs 250.
+func TestReadsLeaveMemoryToSlowerParts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, w, began := newLateStore(t, false), &slowParts{}, time.Now()
+		s.buffers = 32
+		w.stream.BorrowFrom(s.Lend)
+		_, err := s.bench.Transfer(t.Context(), s.r, w)
+		err = errors.Join(err, w.stream.Flush(w))
+		if took := time.Since(began); err != nil || took > 80*time.Second {
+			t.Errorf("the copy needs %s: %v", took, err)
 		}
 	})
 }

@@ -25,11 +25,13 @@ type transferWidth struct {
 // and the servers in users' locations belong to others. Other nodes have few slots for the reads of far stores.
 func (s *Source) transferWidthOf(r Resolved) *transferWidth {
 	st := r.Store
-	if st.Traits.Folder || st.isForeign(r.Locator) || !s.isNearStore(st) {
+	if st.Traits.Folder || st.isForeign(r.Locator) || !s.isNearStore(st) ||
+		s.buffers.LendQuota() < MinTransferWidth {
 		return nil
 	}
+	// Nothing would show that two ranges belong to different data.
 	//mutate:false TestSomeTransfersKeepOneRequest
-	if r.Object.Validator == "" && !r.Hashed { // nothing would show that two ranges belong to different data
+	if r.Object.Validator == "" && !r.Hashed && !r.isProven {
 		return nil
 	}
 	w := &transferWidth{most: chunk.MaxWidth}

@@ -127,6 +127,7 @@ func (s *imageService) openCache(ctx context.Context) error {
 		s.cluster.server.HandleReadAhead(s.readAhead)
 	}
 	s.origin.SetLoadManifest(s.cache.LoadManifest)
+	s.origin.SetBuffers(s.cache)
 	if s.cluster != nil {
 		s.origin.SetPeers(s.cluster.router)
 	}

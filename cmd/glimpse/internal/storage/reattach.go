@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
 	"glimpse/backends"
+	"glimpse/cachestore/chunk"
 	"glimpse/proxy/consistency"
 	"glimpse/proxy/hashing"
 	"glimpse/proxy/origin"
@@ -52,7 +52,7 @@ func (a *Admin) Reattach(ctx context.Context, imageID string, objects []image.Lo
 	var errs []error
 	for _, l := range objects {
 		st := a.Stores().ByID(l.Metadata[image.StoreKey])
-		info, err := compareObject(ctx, m, st, l)
+		info, err := a.compareObject(ctx, m, st, l)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s in the store %s: %w", origin.ObjectKey(l.URL), st.ID, err))
 			continue
@@ -97,7 +97,9 @@ func (a *Admin) findMissing(ctx context.Context, m image.Image) (missing []image
 }
 
 // compareObject reads a whole object, and returns its version if it has the size and the hash in the record.
-func compareObject(ctx context.Context, m image.Image, st *origin.Store, l image.Location) (backends.Info, error) {
+func (a *Admin) compareObject(
+	ctx context.Context, m image.Image, st *origin.Store, l image.Location,
+) (backends.Info, error) {
 	algorithm, want := "md5", *cmp.Or(m.Checksum, new(""))
 	if m.HashAlgo != nil && m.HashValue != nil && hashing.NewHash(*m.HashAlgo) != nil {
 		algorithm, want = *m.HashAlgo, *m.HashValue
@@ -113,13 +115,9 @@ func compareObject(ctx context.Context, m image.Image, st *origin.Store, l image
 	if m.Size != nil && info.Size != *m.Size {
 		return info, fmt.Errorf("it has %d bytes, but the image has %d", info.Size, *m.Size)
 	}
-	data, err := st.Backend.Open(ctx, at, info.Validator, 0, -1)
-	if err != nil {
-		return info, err
-	}
-	defer data.Close()
+	object := origin.Resolved{Store: st, Locator: at, Object: chunk.Object{Size: info.Size, Validator: info.Validator}}
 	sum := hashing.NewHash(algorithm)
-	if _, err := io.Copy(sum, data); err != nil {
+	if _, err := a.Origin.ReadAll(ctx, object, sum); err != nil {
 		return info, err
 	}
 	//mutate:false cmd/glimpse.TestRestoredImagesGetTheirObjectsBack

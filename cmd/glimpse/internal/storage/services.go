@@ -62,6 +62,7 @@ func (s *Stores) OpenOperations(c operations.Config) (*Admin, error) {
 func (s *Stores) openForCommand(leftData *slog.Logger) (*Admin, error) {
 	source := s.OpenOrigin(origin.Config{Registry: s.DB, Images: s.DB})
 	s.OnClose(source.Close)
+	source.SetBuffers(origin.NewCommandMemory(s.Settings.Geometry.ChunkSize))
 	//mutate:replace cmd/glimpse.TestCommandsWarnOfDataThatStaysInItsStore leftData.Handler() => slog.DiscardHandler
 	log := slog.New(onlyErrors{leftData.Handler()})
 	c := operations.Config{HashLimit: hashing.NewLimit(runtime.GOMAXPROCS(0)), Log: log}
