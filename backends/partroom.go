@@ -25,6 +25,7 @@ func (g *PartGroup) hold(bytes int64) partRoom {
 	r, now := &g.room, time.Now()
 	r.load += float64(r.held) * now.Sub(r.changed).Seconds()
 	r.held, r.changed = r.held+bytes, now
+	g.Window.held += bytes
 	return *r
 }
 
@@ -43,15 +44,26 @@ func (g *PartGroup) fitRoom(before partRoom, size int64, s partSpeed) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	g.room.allowed = int64(rounds * parallel * float64(s.bytes))
+	w.lastRoom = g.room.allowed
 	w.changed.Broadcast()
 }
 
-// AwaitRoom implements ParallelPartWriter.AwaitRoom.
+// allowed returns the room of the store's last measurement until the upload has its own one. Beside other uploads, the
+// store may be much slower for each of them. The caller has locked the window.
+func (g *PartGroup) allowed() int64 {
+	//mutate:replace TestUploadBeginsWithRoomOfLastOne && w.held == g.room.held =>
+	if w := g.Window; g.room.allowed == 0 && w.held == g.room.held {
+		return w.lastRoom
+	}
+	return g.room.allowed
+}
+
+// AwaitRoom implements PartWriter.AwaitRoom.
 func (g *PartGroup) AwaitRoom(size int64) {
 	w, r := g.Window, &g.room
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for r.held > 0 && r.held+size > firstWidthBytes && (r.held+size > r.allowed || w.fallback.IsNarrow()) {
+	for r.held > 0 && r.held+size > firstWidthBytes && (r.held+size > g.allowed() || w.fallback.IsNarrow()) {
 		w.round.wasFull = true
 		w.changed.Wait()
 	}

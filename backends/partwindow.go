@@ -35,13 +35,14 @@ type PartWindow struct {
 	widest   int
 	fallback *Fallback
 
-	mu       sync.Mutex
-	changed  sync.Cond // the width has changed, or a part has ended
-	round    *partRound
-	best     float64 // bytes per second of one request
-	rest     int     // rounds until the window may grow
-	lastRest int     // 0: the window has never shrunk
-	lastUse  time.Time
+	mu             sync.Mutex
+	changed        sync.Cond // the width has changed, or a part has ended
+	round          *partRound
+	best           float64 // bytes per second of one request
+	rest           int     // rounds until the window may grow
+	lastRest       int     // 0: the window has never shrunk
+	lastUse        time.Time
+	held, lastRoom int64 // bytes of the parts of all uploads; see PartGroup.allowed
 }
 
 // partRound sums up the measurements of parts that began with the same width.
@@ -80,7 +81,7 @@ func (w *PartWindow) enter(running *int) (r *partRound, isExtra bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if *running == 0 && time.Since(w.lastUse) > windowLifetime {
-		w.rest, w.lastRest, w.best = 0, 0, 0
+		w.rest, w.lastRest, w.best, w.lastRoom = 0, 0, 0, 0
 		w.beginRound(w.first)
 	}
 	for *running >= w.round.width || *running >= w.basic && w.fallback.IsNarrow() {

@@ -181,3 +181,35 @@ func TestUploadHoldsOnlyWhatItsStoreTakesInTime(t *testing.T) {
 		})
 	}
 }
+
+func TestUploadBeginsWithRoomOfLastOne(t *testing.T) {
+	for name, c := range map[string]struct {
+		total         float64
+		pause         time.Duration
+		uploads, most int
+	}{
+		"wide store":        {1e6, 0, 1, 4},
+		"narrow store":      {2.4, 0, 1, 1},
+		"after a pause":     {1e6, time.Hour, 1, 1},
+		"beside each other": {1e6, 0, 3, 3},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &pacedServer{each: 5, total: c.total, awaitsRoom: true}
+			w := s.newWindow(64*mib, 1)
+			testkit.Must(t, s.upload(t.Context(), w, 64*mib, 4))
+			time.Sleep(c.pause)
+			var all sync.WaitGroup
+			for range c.uploads {
+				all.Go(func() { _ = s.upload(t.Context(), w, 64*mib, 4) }) // the server refuses nothing
+			}
+			time.Sleep(time.Second / 10)
+			s.mu.Lock()
+			running := s.running
+			s.mu.Unlock()
+			// The first of several uploads can have started its second part before the others begin.
+			if all.Wait(); running != c.most && (c.uploads == 1 || running > c.most+1) {
+				t.Errorf("%s: %d parts begin at once, want %d", name, running, c.most)
+			}
+		})
+	}
+}
