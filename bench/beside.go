@@ -32,6 +32,7 @@ var requirements = map[string]requirement{
 	"site-rules":  {"0.5.0", "rules that copy images to stores"},
 	"far-sites":   {"0.5.0", "rules that copy images to stores"},
 	"sick":        {"0.6.0", "reads that go around a sick node"},
+	"transfer":    {"0.9.0", "the flag --move of store copy"},
 }
 
 // oldestRelease is the first release with the keys, tables and metrics that the other workloads use.

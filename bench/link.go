@@ -14,7 +14,7 @@ import (
 // that follows a pause takes its time too.
 type link struct {
 	*tcpProxy
-	received atomic.Int64 // bytes from the server
+	sent, received atomic.Int64 // bytes to and from the server
 }
 
 // linkPacket is the amount of data that a link forwards at once.
@@ -27,14 +27,12 @@ func (l *workload) link(server string, rate float64, delay time.Duration) *link 
 	k.tcpProxy = l.startProxy("127.0.0.1:0",
 		func(ctx context.Context) (net.Conn, error) { return (&net.Dialer{}).DialContext(ctx, "tcp", server) },
 		func(_ context.Context, to, from net.Conn, fromServer bool) error {
-			on := &toServer
+			on, count := &toServer, &k.sent
 			if fromServer {
-				on = &toClient
+				on, count = &toClient, &k.received
 			}
 			forwardPackets(to, from, linkPacket, func(n int) time.Time {
-				if fromServer {
-					k.received.Add(int64(n))
-				}
+				count.Add(int64(n))
 				return on.send(n, rate).Add(delay)
 			})
 			return nil

@@ -73,25 +73,36 @@ var workloads = append([]workloadKind{
 	{"upload", runUpload},
 	{"upload-rbd", runUploadRBD},
 	{"push", runPush},
+	{"transfer-push", runTransferPush},
+	{"transfer-glance", runTransferGlance},
+	{"transfer-pull", runTransferPull},
+	{"transfer-list", runTransferList},
+	{"transfer-replicate", runTransferReplicate},
+	{"transfer-copy", runTransferCopy},
+	{"transfer-verify", runTransferVerify},
+	{"transfer-many", runTransferMany},
+	{"transfer-swift", runTransferSwift},
 	{"lists", runLists},
 	{"rows", runRows},
 	{"memory", runMemory},
 	{"large-cache", runLargeCache},
 }, scaleWorkloads()...)
 
-// groupOf returns "scale" or "slow-store" for the parts of these workloads, and otherwise the name itself.
+// groupOf returns "scale", "slow-store" or "transfer" for the parts of these workloads, and otherwise the name itself.
 func groupOf(workload string) string {
 	if strings.HasPrefix(workload, scalePrefix) {
 		return "scale"
 	}
-	if strings.HasPrefix(workload, slowStoreGroup) {
-		return slowStoreGroup
+	for _, group := range []string{slowStoreGroup, transferGroup} {
+		if strings.HasPrefix(workload, group) {
+			return group
+		}
 	}
 	return workload
 }
 
 // withForwarding lists the workloads in which this process forwards the traffic of busy servers. It needs their CPU priority for that.
-var withForwarding = []string{"sites", "site-rules", "far-sites", "scale", slowStoreGroup}
+var withForwarding = []string{"sites", "site-rules", "far-sites", "scale", slowStoreGroup, transferGroup}
 
 // withLongRounds lists the workloads whose own rounds take minutes. Beside releases, each of their runs has one round.
 var withLongRounds = []string{"balancer", "nodes", "weeks", "scale", slowStoreGroup}

@@ -15,7 +15,9 @@ func TestWorkloadsAreSelectedByName(t *testing.T) {
 			t.Errorf("%q, %v; want %q", got, err, rest)
 		}
 	}
-	for pattern, want := range map[string]int{"eight-nodes": 1, "^scale$": len(scaleRows), "^slow-store$": 6} {
+	for pattern, want := range map[string]int{
+		"eight-nodes": 1, "^scale$": len(scaleRows), "^slow-store$": 6, "^transfer$": 9,
+	} {
 		if got, err := selectWorkloads(pattern); err != nil || len(got) != want {
 			t.Errorf("%s selects %q, %v", pattern, got, err)
 		}

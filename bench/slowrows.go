@@ -1,9 +1,6 @@
 package main
 
-import (
-	"slices"
-	"time"
-)
+import "slices"
 
 // slowRow is a value of the workload slow-store with the numbers of all rounds.
 type slowRow struct {
@@ -34,9 +31,7 @@ func (s *slowStore) repeat(round func()) {
 
 // rateOf returns the MB/s of work that moves one image.
 func (s *slowStore) rateOf(work func()) float64 {
-	begin := time.Now()
-	work()
-	return float64(s.size) / 1e6 / time.Since(begin).Seconds()
+	return float64(s.size) / 1e6 / secondsOf(work)
 }
 
 // measurePeer notes and returns the rate of another program.

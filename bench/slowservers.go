@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -29,6 +30,7 @@ type slowStore struct {
 	bucket    string // URL
 	authorize func(*http.Request) error
 	glance    []string // options of the store in Glance
+	folder    string   // of the bucket; only S3 has it
 }
 
 // behindProxy returns the URL at which the proxy answers for a server's URL.
@@ -42,7 +44,7 @@ func (s *slowStore) behindProxy(direct string) string {
 func (l *workload) startSlowS3(speed storeSpeed) *slowStore {
 	s, server := &slowStore{workload: l, proxy: newSlowProxy(speed)}, testenv.NewVersitygw(l)
 	endpoint := s.behindProxy(server.URL)
-	s.bucket = endpoint + "/images"
+	s.bucket, s.folder = endpoint+"/images", filepath.Join(server.Data, "images")
 	s.keys = []string{
 		"type=s3", "endpoint=" + endpoint, "bucket=images",
 		"access_key=" + server.Access, "secret_key=" + server.Secret,
@@ -87,11 +89,15 @@ func (l *workload) startSlowCeph(speed storeSpeed) (*slowStore, *testenv.CephClu
 
 // send sends a request with n bytes to the bucket, and discards the answer.
 func (s *slowStore) send(method, path string, body io.Reader, n int64) error {
+	return s.sendWith(http.Header{}, method, path, body, n)
+}
+
+func (s *slowStore) sendWith(header http.Header, method, path string, body io.Reader, n int64) error {
 	r, err := http.NewRequestWithContext(s.ctx, method, s.bucket+path, body)
 	if err != nil {
 		return err
 	}
-	r.ContentLength = n
+	r.Header, r.ContentLength = header, n
 	if err := s.authorize(r); err != nil {
 		return err
 	}

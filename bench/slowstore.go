@@ -88,27 +88,32 @@ func (s *slowStore) measureStorm(nodes []*glimpse, id string, control float64) {
 	s.check(all.Wait())
 }
 
+// waitUntilGone waits until the answer at a path lacks a text.
+func (l *workload) waitUntilGone(g *glimpse, path, text string) {
+	l.check(poll(l.ctx, 100*time.Millisecond, func() (bool, error) {
+		answer, err := g.send(l.ctx, http.MethodGet, g.url(path), nil)
+		return !bytes.Contains(answer, []byte(text)), err
+	}))
+}
+
+// copyImage runs the import method copy-image, and also returns if the import fails.
+func (s *slowStore) copyImage(g *glimpse, id, store string) {
+	order := `{"method": {"name": "copy-image"}, "stores": ["` + store + `"]}`
+	s.check(g.request(s.ctx, http.MethodPost, "/v2/images/"+id+"/import", order))
+	s.waitUntilGone(g, "/v2/images/"+id, `"os_glance_import_task"`)
+}
+
 // measureCopies measures the reads that have no client.
 func (s *slowStore) measureCopies(g *glimpse, id string, control float64) {
-	waitUntilGone := func(path, text string) {
-		s.check(poll(s.ctx, 100*time.Millisecond, func() (bool, error) {
-			answer, err := g.send(s.ctx, http.MethodGet, g.url(path), nil)
-			return !bytes.Contains(answer, []byte(text)), err
-		}))
-	}
 	removeCopy := func() { s.check(g.request(s.ctx, http.MethodDelete, "/v2/stores/main/"+id, "")) }
 
 	s.check(g.restartCold(s.ctx))
 	s.measureRead("cache queue", control, shareGoal, func() {
 		s.run(s.binary, g.arguments("cache", "queue", id)...)
-		waitUntilGone("/v2/queued_images", id)
+		s.waitUntilGone(g, "/v2/queued_images", id)
 	})
 	s.check(g.restartCold(s.ctx))
-	s.measureRead("copy-image", control, shareGoal, func() {
-		const order = `{"method": {"name": "copy-image"}, "stores": ["main"]}`
-		s.check(g.request(s.ctx, http.MethodPost, "/v2/images/"+id+"/import", order))
-		waitUntilGone("/v2/images/"+id, `"os_glance_import_task"`)
-	})
+	s.measureRead("copy-image", control, shareGoal, func() { s.copyImage(g, id, "main") })
 	removeCopy() // fails if the import has failed
 	s.measureRead("store copy", control, shareGoal, func() {
 		s.run(s.binary, g.arguments("store", "copy", "--to", "main", id)...)
