@@ -68,8 +68,18 @@ type account struct {
 	name    string
 }
 
-// login returns an endpoint that adds the user's login to each request. g may be nil.
+// login is connect for a user who also sends requests without a command.
 func (r region) login(t *testing.T, user string, g gate) account {
+	a := r.connect(t, user, g)
+	var err error
+	a.session, err = imageapi.Open(t.Context(), imageapi.Login{Endpoint: a.url})
+	testkit.Must(t, err)
+	t.Cleanup(a.session.Close)
+	return a
+}
+
+// connect returns an endpoint that adds the user's login to each request. g may be nil.
+func (r region) connect(t *testing.T, user string, g gate) account {
 	target, err := url.Parse(r.url)
 	testkit.Must(t, err)
 	transport := &http.Transport{}
@@ -93,10 +103,8 @@ func (r region) login(t *testing.T, user string, g gate) account {
 		w.WriteHeader(answer.Code)
 		_, _ = answer.Body.WriteTo(w) // the command may have ended
 	}))
-	session, err := imageapi.Open(t.Context(), imageapi.Login{Endpoint: front.URL})
-	testkit.Must(t, err)
-	t.Cleanup(func() { session.Close(); front.Close(); transport.CloseIdleConnections() })
-	return account{testService{t: t, url: front.URL}, session, t.Name()}
+	t.Cleanup(func() { front.Close(); transport.CloseIdleConnections() })
+	return account{testService: testService{t: t, url: front.URL}, name: t.Name()}
 }
 
 // build returns the data of a build.

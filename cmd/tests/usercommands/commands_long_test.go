@@ -41,3 +41,7 @@ func TestEachCommandWorksWithRestrictedNode(t *testing.T) {
 		c.run(t, table)
 	}
 }
+
+func TestNightlyBuildsWorkWithGlance(t *testing.T) {
+	runNightlyStory(t, startGlance(t, testenv.NewestGlance), startGlance(t, testenv.InstalledGlance))
+}
