@@ -17,7 +17,7 @@ func TestReplicateCopiesHashTagAfterTheData(t *testing.T) {
 	from, to := startTestNode(t, "stores.main.store_as=raw"), startTestNode(t)
 	file := origintest.MakeQcow2([]byte(strings.Repeat("disk", 256)))
 	tag := fmt.Sprintf("glimpse_expected_hash=sha256:%x", sha256.Sum256(file))
-	fresh, begun := from.pushText("--tag "+tag, string(file)), from.pushText("--tag "+tag, string(file))
+	fresh, begun := from.pushText("--tag "+tag, string(file)), from.pushText("--name begun --tag "+tag, string(file))
 	// The target would refuse a new image with this tag, which is only a tag on an active image.
 	late := from.pushText("", "data")
 	r, err := http.NewRequest(http.MethodPut, from.url+"/v2/images/"+late+"/tags/glimpse_expected_hash=unknown", nil)

@@ -77,15 +77,17 @@ func TestWithdrawalsWaitForNoData(t *testing.T) {
 
 func TestCopyPublishesNothingThatWasWithdrawnDuringTheRun(t *testing.T) {
 	p := startRegionPair(t)
-	id := p.from.add("admin", publicImage+`"name": "a"`)
-	p.to.setIntercept(func(_ http.ResponseWriter, q *http.Request) bool {
-		if q.Method == http.MethodPut {
-			p.from.set(id, `"visibility": "private"`)
-		}
-		return false
-	})
-	p.run("admin", "copy --visibility public", 0)
-	p.to.expect(id, `"visibility": "private", "status": "active"`)
+	for flags, change := range map[string]string{"": `"visibility": "private"`, " --tag t": `"tags": []`} {
+		id := p.from.add("admin", publicImage+`"tags": ["t"]`)
+		p.to.setIntercept(func(_ http.ResponseWriter, q *http.Request) bool {
+			if q.Method == http.MethodPut {
+				p.from.set(id, change)
+			}
+			return false
+		})
+		p.run("admin", "copy "+id+flags, 0)
+		p.to.expect(id, `"visibility": "private", "status": "active"`)
+	}
 }
 
 func TestCopyRemovesOnlyMembersThatItHasAdded(t *testing.T) {

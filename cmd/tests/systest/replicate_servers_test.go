@@ -174,13 +174,16 @@ func (r replication) copyAllKinds(file string) {
 
 	// Only the differences are copied, and other attributes of the copy stay.
 	patch := []string{"Content-Type", "application/openstack-images-v2.1-json-patch"}
-	r.from.expect(200, "PATCH", "/v2/images/"+shared, `[{"op": "replace", "path": "/name", "value": "renamed"}, {"op": "replace", "path": "/tags", "value": ["new"]}]`, patch...)
+	renamed := "renamed-" + shared // the other direction has such an image too, and its copy may be newer
+	r.from.expect(200, "PATCH", "/v2/images/"+shared, fmt.Sprintf(
+		`[{"op": "replace", "path": "/name", "value": %q}, {"op": "replace", "path": "/tags", "value": [%[1]q]}]`, renamed,
+	), patch...)
 	r.to.expect(200, "PATCH", "/v2/images/"+shared, `[{"op": "add", "path": "/local", "value": "x"}, {"op": "replace", "path": "/tags", "value": ["old"]}]`, patch...)
 	if out, _ := r.replicate(7, "compare"); !strings.Contains(out, "name, tags") || strings.Count(out, "\n") != 5 {
 		t.Errorf("%s", out)
 	}
 	r.replicate(0, "copy")
-	if m := r.to.show(shared); m["name"] != "renamed" || m["local"] != "x" || fmt.Sprint(listUserTags(m)) != "[new old]" {
+	if m := r.to.show(shared); m["name"] != renamed || m["local"] != "x" || fmt.Sprint(listUserTags(m)) != "[old "+renamed+"]" {
 		t.Errorf("%v", m)
 	}
 
@@ -191,7 +194,7 @@ func (r replication) copyAllKinds(file string) {
 	}
 	out, _ := r.replicate(0, "copy", "--new-ids")
 	_, id, _ := strings.Cut(strings.TrimSpace(out), ", as ")
-	if m := r.to.show(id); m["name"] != "renamed" {
+	if m := r.to.show(id); m["name"] != renamed {
 		t.Errorf("%v", m)
 	}
 	r.replicate(0, "compare")

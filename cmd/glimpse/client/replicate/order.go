@@ -3,9 +3,11 @@ package replicate
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/swap"
+	"glimpse/registry/image"
 )
 
 // group identifies the images of one project with one name, or with one tag. Programs such as Octavia and Trove choose
@@ -24,7 +26,7 @@ func listGroups(owner string, m imageapi.Record) (list []group) {
 	if name := m.Text("name"); name != "" {
 		list = append(list, group{owner: owner, name: name})
 	}
-	for _, tag := range ownTags(m) {
+	for _, tag := range slices.DeleteFunc(ownTags(m), image.IsHashTag) { // nobody chooses a build by that tag
 		list = append(list, group{owner: owner, tag: tag})
 	}
 	return list
