@@ -15,8 +15,11 @@ func startGlanceRegion(t *testing.T, release *testenv.GlanceRelease) region {
 	release.CreateTables(t, dsn)
 	settings := fmt.Sprintf(testenv.GlanceWithKeystone, k.URL) +
 		"\n[import_filtering_opts]\nallowed_hosts = [127.0.0.1]\nallowed_ports = []"
-	r := region{release.StartWorkers(t, 2, dsn, t.TempDir(), settings).URL(""), map[string]http.Header{}, map[string]string{}}
-	for user, login := range map[string][2]string{"admin": {"admin", "secret"}, "alice": {"demo", "demopw"}, "bob": {"alt", "altpw"}} {
+	glance := release.StartWorkers(t, 2, dsn, t.TempDir(), settings)
+	r := region{glance.URL(""), map[string]http.Header{}, map[string]string{}}
+	for user, login := range map[string][2]string{
+		"admin": {"admin", "secret"}, "alice": {"demo", "demopw"}, "bob": {"alt", "altpw"},
+	} {
 		r.projects[user] = k.ProjectID(t, login[0])
 		r.logins[user] = http.Header{"X-Auth-Token": {k.Token(t, login[0], login[1], login[0])}}
 	}

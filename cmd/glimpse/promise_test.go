@@ -21,8 +21,8 @@ func TestNameSelectsNewestBuildThatNobodyHasWithdrawn(t *testing.T) {
 	checkPromise(t, startRegion(t), startRegion(t))
 }
 
-// checkPromise lets the requests of overlapping jobs pass one by one, in a random order, and kills some jobs. After each change,
-// it looks for the name as a customer.
+// checkPromise lets the requests of overlapping jobs pass one by one, in a random order, and kills some jobs. After
+// each change, it looks for the name as a customer.
 func checkPromise(t *testing.T, first, second region) {
 	var names sync.WaitGroup // a job may wait for the next second, so several names run together
 	for i := range uint64(3) {
@@ -242,7 +242,9 @@ func (s *story) actAsOperator() {
 	}
 	visible := s.admin.find()
 	bad := visible.Newest()
-	good := s.listGood().Select(func(m imageapi.Record) bool { return m["os_hash_value"] != bad["os_hash_value"] }).Newest()
+	good := s.listGood().Select(func(m imageapi.Record) bool {
+		return m["os_hash_value"] != bad["os_hash_value"]
+	}).Newest()
 	if len(visible) > 1 || good == nil {
 		return
 	}

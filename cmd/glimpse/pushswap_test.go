@@ -20,7 +20,9 @@ import (
 
 // offer returns the arguments with which the service downloads a build. The image then has no tag of its file.
 func offer(t *testing.T, number int) string {
-	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(build(number)) }))
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = w.Write(build(number))
+	}))
 	t.Cleanup(web.Close)
 	return fmt.Sprintf("--from %s/disk --disk-format raw --checksum %x", web.URL, sha256.Sum256(build(number)))
 }
@@ -160,7 +162,8 @@ func TestInterruptedJobKeepsBuildThatAnotherHasShown(t *testing.T) {
 	_, err := push.Request{
 		Session: first.session, Nodes: []imageapi.Node{{URL: first.url}}, StallTimeout: testkit.WaitLimit,
 		Attributes: map[string]any{"name": admin.name, "container_format": "bare"}, Replaces: true,
-		File: bytes.NewReader(build(1)), Size: int64(len(build(1))), Progress: func(int64) {}, BeginStep: func(string, int64) {},
+		File: bytes.NewReader(build(1)), Size: int64(len(build(1))),
+		Progress: func(int64) {}, BeginStep: func(string, int64) {},
 	}.Do(ctx)
 	if err == nil {
 		t.Error("the interrupt had no effect")
@@ -212,7 +215,8 @@ func TestUnchangedFileNeverWidensAccess(t *testing.T) {
 	}
 	report := admin.night(1, flags+"--member "+r.projects["alice"], push.Changed)
 	m := admin.record(id)
-	if fmt.Sprint(report.Changed) != "[bus min_disk tags]" || m["bus"] != "scsi" || m["min_disk"] != 2e6 || len(swap.Tags(m)) != 3 {
+	if fmt.Sprint(report.Changed) != "[bus min_disk tags]" || m["bus"] != "scsi" || m["min_disk"] != 2e6 ||
+		len(swap.Tags(m)) != 3 {
 		t.Errorf("%+v, %v", report, m)
 	}
 	admin.night(1, flags, push.Unchanged)

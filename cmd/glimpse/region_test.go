@@ -30,7 +30,9 @@ func startNodeRegion(t *testing.T, sets ...string) region {
 	sets = append(sets, "auth.mode=trusted-headers",
 		"import.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]")
 	r := region{startTestNode(t, sets...).url, map[string]http.Header{}, map[string]string{}}
-	for user, roles := range map[string]string{"admin": "admin,member,reader", "alice": "member,reader", "bob": "member,reader"} {
+	for user, roles := range map[string]string{
+		"admin": "admin,member,reader", "alice": "member,reader", "bob": "member,reader",
+	} {
 		r.projects[user] = "p-" + user
 		r.logins[user] = http.Header{"X-User-Id": {user}, "X-Project-Id": {r.projects[user]}, "X-Roles": {roles}}
 	}
@@ -115,7 +117,8 @@ func (a account) job(source any, flags string) []string {
 	if number, ok := source.(int); ok {
 		source = testkit.TempFile(a.t, build(number)) + " --if-changed"
 	}
-	return strings.Fields(fmt.Sprintf("push -q --json --hide-others --name %s %s %s --endpoint %s", a.name, source, flags, a.url))
+	const command = "push -q --json --hide-others --name %s %s %s --endpoint %s"
+	return strings.Fields(fmt.Sprintf(command, a.name, source, flags, a.url))
 }
 
 // night runs a job that must succeed. Each text in want is a part of its report.

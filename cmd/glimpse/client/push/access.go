@@ -74,7 +74,8 @@ func joinProjects(members []imageapi.Member) string {
 	return strings.Join(projects, ", ")
 }
 
-// grantAccess gives a hidden build exactly this access. A killed job may have added members that have lost theirs since.
+// grantAccess gives a hidden build exactly this access. A killed job may have added members that have lost theirs
+// since.
 func (r *Request) grantAccess(ctx context.Context, m imageapi.Record, a swap.Access) error {
 	id := m.Text("id")
 	//mutate:false cmd/glimpse.TestBuildTakesAccessAtTheTimeOfTheSwap
@@ -121,8 +122,8 @@ func (r *Request) share(ctx context.Context, id string, members []imageapi.Membe
 	return nil
 }
 
-// reportLosses names the projects that had a build which is now hidden, and don't have the current one. planned replaces the
-// access of the current build.
+// reportLosses names the projects that had a build which is now hidden, and don't have the current one. planned
+// replaces the access of the current build.
 func (r *Request) reportLosses(ctx context.Context, hidden swap.Builds, current imageapi.Record, planned *swap.Access) {
 	for _, m := range hidden.Select(swap.HasData) {
 		old, err := r.readAccess(ctx, m)

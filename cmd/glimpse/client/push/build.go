@@ -32,10 +32,11 @@ func (r *Request) prepareBuild(ctx context.Context) error {
 	return nil
 }
 
-// createOrResume calls run, unless a killed job has left an image with the same data. The caller checks both in the same way.
-// hashData returns the hash of the data, and is nil if the hash is unknown.
+// createOrResume calls run, unless a killed job has left an image with the same data. The caller checks both in the
+// same way. hashData returns the hash of the data, and is nil if the hash is unknown.
 func (r *Request) createOrResume(
-	ctx context.Context, run func(context.Context) (imageapi.Image, string, error), hashData func() (image.FileHash, error),
+	ctx context.Context, run func(context.Context) (imageapi.Image, string, error),
+	hashData func() (image.FileHash, error),
 ) (m imageapi.Image, proof string, err error) {
 	if err := r.checkMembers(imageapi.Record(r.Attributes).Text("visibility")); err != nil {
 		return m, "", err
@@ -84,7 +85,8 @@ func (r *Request) mayResume(m imageapi.Record) bool {
 		return store != "" && !slices.Contains(stores, store)
 	})
 	isConverted := m.Text("disk_format") == "raw" && m[registry.UploadedHashProperty] != nil
-	hasFormats := (m["disk_format"] == wanted["disk_format"] || isConverted) && m["container_format"] == wanted["container_format"]
+	hasFormats := (m["disk_format"] == wanted["disk_format"] || isConverted) &&
+		m["container_format"] == wanted["container_format"]
 	return swap.IsUnfinished(m) && swap.IsActive(m) && m[image.MisnamedProperty] == nil &&
 		swap.Compare(m, r.builds.Current()) > 0 && (wanted["id"] == nil || wanted["id"] == m["id"]) &&
 		hasFormats && !lacksStore && len(findChanges(wanted, m)) == 0
@@ -194,7 +196,8 @@ func (r *Request) updateMarks(ctx context.Context) {
 	}
 }
 
-// hideReplaced ends the swap, also that of a killed job. planned is the access of the image that a dry run would create.
+// hideReplaced ends the swap, also that of a killed job. planned is the access of the image that a dry run would
+// create.
 func (r *Request) hideReplaced(ctx context.Context, planned *swap.Access) (err error) {
 	var hidden, visible swap.Builds
 	switch {

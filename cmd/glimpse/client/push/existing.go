@@ -30,14 +30,18 @@ func hasHash(m imageapi.Record, hashes ...image.FileHash) bool {
 	return slices.ContainsFunc(listHashes(m), func(h image.FileHash) bool { return slices.Contains(hashes, h) })
 }
 
-// findExisting returns the image of the user's project that has the name and makes a new image needless, or nil. The hashes
-// in the record of an image with the archive itself don't count if the user wants the disk in it.
-func (r *Request) findExisting(ctx context.Context, isUnpacked bool, hashes ...image.FileHash) (imageapi.Record, error) {
+// findExisting returns the image of the user's project that has the name and makes a new image needless, or nil. The
+// hashes in the record of an image with the archive itself don't count if the user wants the disk in it.
+func (r *Request) findExisting(
+	ctx context.Context, isUnpacked bool, hashes ...image.FileHash,
+) (imageapi.Record, error) {
 	if err := r.readBuilds(ctx); err != nil {
 		return nil, err
 	}
 	isOfFile := func(m imageapi.Record) bool {
-		hasTag := slices.ContainsFunc(hashes, func(h image.FileHash) bool { return slices.Contains(swap.Tags(m), fileTag(h)) })
+		hasTag := slices.ContainsFunc(hashes, func(h image.FileHash) bool {
+			return slices.Contains(swap.Tags(m), fileTag(h))
+		})
 		isEmpty := m["size"] == 0.0 && !r.pointsToVolumes() // earlier versions have made such images
 		return swap.HasData(m) && !isEmpty && (hasTag || !isUnpacked && hasHash(m, hashes...))
 	}
@@ -74,7 +78,8 @@ func (r *Request) readBuilds(ctx context.Context) (err error) {
 	if r.builds, err = swap.Read(ctx, r.Session, r.name()); err != nil || len(r.builds) == 0 {
 		return err
 	}
-	if r.Session.IsAnonymous() && r.Attributes["owner"] == nil && (!r.Replaces || len(r.builds.OwnedBy("")) == len(r.builds)) {
+	if r.Session.IsAnonymous() && r.Attributes["owner"] == nil &&
+		(!r.Replaces || len(r.builds.OwnedBy("")) == len(r.builds)) {
 		return nil
 	}
 	if r.owner == nil {
@@ -107,8 +112,8 @@ func (r *Request) findOwner(ctx context.Context) (string, error) {
 	return record.Text("owner"), errors.Join(err, probe.deleteImage(ctx, m.ID))
 }
 
-// findChanges returns the properties, tags and minimums that an image lacks. It leaves out the attributes that describe the
-// data or decide about access.
+// findChanges returns the properties, tags and minimums that an image lacks. It leaves out the attributes that describe
+// the data or decide about access.
 func findChanges(wanted, m imageapi.Record) imageapi.Record {
 	changes := imageapi.Record{}
 	for name, v := range wanted {
@@ -168,8 +173,8 @@ func (r *Request) keepExisting(ctx context.Context, m imageapi.Record) error {
 	return nil
 }
 
-// narrowAccess adds a narrower visibility to the changes, and names who loses the image. It refuses wider access, because
-// somebody may have taken that access away.
+// narrowAccess adds a narrower visibility to the changes, and names who loses the image. It refuses wider access,
+// because somebody may have taken that access away.
 func (r *Request) narrowAccess(ctx context.Context, m, changes imageapi.Record) (loss string, err error) {
 	visibility := r.asked.Text("visibility")
 	isOther := visibility != "" && visibility != m.Text("visibility")
@@ -192,7 +197,8 @@ func (r *Request) narrowAccess(ctx context.Context, m, changes imageapi.Record) 
 	//mutate:false cmd/glimpse.TestUnchangedFileNeverWidensAccess
 	if len(wider) > 0 {
 		return "", imageapi.Errorf(imageapi.Failed, "the image %s has this file, but it %s. An unchanged file never widens "+
-			"access, because somebody may have taken the access away. Change the image with `openstack image`, or change the flags",
+			"access, because somebody may have taken the access away. "+
+			"Change the image with `openstack image`, or change the flags",
 			m.Text("id"), strings.Join(wider, ", and it "))
 	}
 	if !isOther {

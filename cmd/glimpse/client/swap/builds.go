@@ -100,8 +100,8 @@ func (b Builds) Newest() imageapi.Record {
 	return b[len(b)-1]
 }
 
-// Current returns the build that the name selects after a swap: the newest visible one that is active, or else the newest
-// visible one that is deactivated, or else nil.
+// Current returns the build that the name selects after a swap: the newest visible one that is active, or else the
+// newest visible one that is deactivated, or else nil.
 func (b Builds) Current() imageapi.Record {
 	visible := b.Select(func(m imageapi.Record) bool { return !IsHidden(m) && HasData(m) })
 	if m := visible.Select(IsActive).Newest(); m != nil {
@@ -142,8 +142,8 @@ func (b Builds) Withdrawn() Builds {
 	})
 }
 
-// UpdateMarks gives WithdrawnTag to the hidden builds that are withdrawn, and removes the marks of the builds that a person
-// has shown.
+// UpdateMarks gives WithdrawnTag to the hidden builds that are withdrawn, and removes the marks of the builds that a
+// person has shown.
 func (b Builds) UpdateMarks(ctx context.Context, s *imageapi.Session) (err error) {
 	for _, m := range b.Withdrawn().Select(IsHidden).Select(IsActive) {
 		if !slices.Contains(Tags(m), WithdrawnTag) {

@@ -1,9 +1,9 @@
 // Package swap moves a name from one image to the next. The builds of a name are the images of one project with exactly
 // this name.
 //
-// A new build is created hidden. When its data is complete and checked, Show makes it visible, and then HideReplaced hides
-// the builds that it replaces. The Image API has no lock and no conditional change, so the jobs agree by an order: see
-// Compare.
+// A new build is created hidden. When its data is complete and checked, Show makes it visible, and then HideReplaced
+// hides the builds that it replaces. The Image API has no lock and no conditional change, so the jobs agree by an
+// order: see Compare.
 //
 // A hidden build is one of these:
 //
@@ -13,8 +13,8 @@
 //
 // Guarantees:
 //
-//   - A build is hidden only after an active build that replaces it was seen visible. So an interruption leaves two good
-//     builds, and never none. The next HideReplaced ends this state.
+//   - A build is hidden only after an active build that replaces it was seen visible. So an interruption leaves two
+//     good builds, and never none. The next HideReplaced ends this state.
 //   - After overlapping jobs have ended, exactly one of their builds is visible.
 //   - The package deletes no image.
 package swap

@@ -25,8 +25,8 @@ func Supersedes(by, old imageapi.Record) bool {
 	return Compare(by, old) > 0 || old.Text("status") == "deactivated"
 }
 
-// NewIDAfter returns a random id that wins a tie with m, which saves the wait of AwaitLaterSecond. ok is false if few such
-// ids are left; the result is then any id.
+// NewIDAfter returns a random id that wins a tie with m, which saves the wait of AwaitLaterSecond. ok is false if few
+// such ids are left; the result is then any id.
 func NewIDAfter(m imageapi.Record) (id string, ok bool) {
 	if m == nil || m.Text("id") >= "f" {
 		return uuid.New().String(), m == nil
