@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -265,18 +267,13 @@ type blockBody struct {
 
 // WriteTo writes all HTTP chunks except the last one, which fasthttp adds if there is no error.
 func (b *blockBody) WriteTo(to io.Writer) (sent int64, err error) {
-	w := bufio.NewWriterSize(to, 32<<10)
+	write := newBufferWriter(to)
 	for {
 		n := 0
 		for _, block := range b.next {
 			n += len(block)
 		}
-		fmt.Fprintf(w, "%x\r\n", n)
-		for _, block := range b.next {
-			_, _ = w.Write(block) // Flush returns the error
-		}
-		_, _ = w.WriteString("\r\n")
-		if err := w.Flush(); err != nil {
+		if err := write(slices.Concat([][]byte{fmt.Appendf(nil, "%x\r\n", n)}, b.next, [][]byte{[]byte("\r\n")})); err != nil {
 			return sent, err
 		}
 		sent += int64(n)
@@ -285,6 +282,19 @@ func (b *blockBody) WriteTo(to io.Writer) (sent int64, err error) {
 		} else if err != nil {
 			return sent, err
 		}
+	}
+}
+
+// newBufferWriter returns a function that sends buffers, if possible in one system call. Clients take a pause within a
+// block for a slow link.
+func newBufferWriter(to io.Writer) func(net.Buffers) error {
+	if out, ok := to.(*clientconn.Writer); ok && out.CanWriteBuffers() {
+		return func(all net.Buffers) error { _, err := out.WriteBuffers(all); return err }
+	}
+	w := bufio.NewWriterSize(to, 32<<10)
+	return func(all net.Buffers) error {
+		_, _ = all.WriteTo(w) // Flush returns the error
+		return w.Flush()
 	}
 }
 

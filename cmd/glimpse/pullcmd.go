@@ -196,7 +196,7 @@ func (c pullCmd) selectData(ctx context.Context, p *pull.Config) error {
 			return err
 		}
 		if !isRaw { // a raw image is the disk itself, and has a manifest
-			p.Disk = &imageapi.Disk{ImageID: m.ID, Size: size, ETag: etag}
+			p.Disk = &imageapi.Disk{ImageID: m.ID, Size: size, ETag: etag, WholeLink: new(imageapi.DiskLink)}
 			if p.Disk.Holes, err = p.Session.ListHoles(ctx, p.Session.Endpoint, *p.Disk); err != nil {
 				p.Disk.Holes = nil // everything counts as data, for example with a node of an earlier version
 			}

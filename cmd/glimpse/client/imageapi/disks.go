@@ -181,6 +181,8 @@ type Disk struct {
 	// Link is set if a guest waits for the blocks. ReadBlocks then measures the link. On a fast link it asks for S2,
 	// because the node needs longer for zstd than the link needs for the additional bytes.
 	Link *LinkSpeed
+	// WholeLink is set for a download of the whole disk. ReadBlocks then asks for compression only on a slow link.
+	WholeLink *DiskLink
 }
 
 // maxHolesAnswers limits the answers that describe a disk. The rest of the disk then counts as data.
@@ -261,8 +263,11 @@ func (s *Session) requestBlocks(ctx context.Context, base string, d Disk, blocks
 	for limit := MaxBlocks; len(blocks) > 0; {
 		list, n := formatBlockList(blocks[:min(len(blocks), limit)])
 		limit = MaxBlocks
-		query, isFast := "encoding=zstd&list="+list, d.Link.IsFast()
-		if isFast {
+		query, isFast, encoding := "list="+list, d.Link.IsFast(), d.WholeLink.choose()
+		if encoding != encodingPlain {
+			query = "encoding=zstd&" + query
+		}
+		if isFast || encoding == encodingS2 {
 			query += "&prefer=s2"
 		}
 		if IsBoot(ctx) {
@@ -278,7 +283,7 @@ func (s *Session) requestBlocks(ctx context.Context, base string, d Disk, blocks
 		}
 		body, began := &countedBody{ReadCloser: resp.Body}, time.Now()
 		resp.Body = body
-		received, err := receiveBlocks(resp, d, blocks[:n], each)
+		received, err := receiveBlocks(resp, d, blocks[:n], encoding, each)
 		resp.Body.Close()
 		if isFast {
 			d.Link.confirm(body.bytes, time.Since(began))
@@ -342,15 +347,24 @@ var (
 	})
 )
 
-// receiveBlocks returns the number of blocks that the callback has accepted.
-func receiveBlocks(from *http.Response, d Disk, blocks []uint32, each func(uint32, []byte, [32]byte) error) (received int, err error) {
+// receiveBlocks returns the number of blocks that the callback has accepted. It ends early, without an error, if
+// d.WholeLink no longer wants the requested encoding.
+func receiveBlocks(
+	from *http.Response, d Disk, blocks []uint32, encoding int, each func(uint32, []byte, [32]byte) error,
+) (received int, err error) {
 	m := blockMemories.Get().(*blockMemory)
 	defer blockMemories.Put(m)
 	r := bufio.NewReader(from.Body)
-	link := d.Link
 	for i, n := range blocks {
-		data, sum, err := m.receive(r, min(BlockSize, d.Size-int64(n)*BlockSize), link)
-		link = nil // later blocks can arrive while each runs, and would seem to need no time
+		if i > 0 && d.WholeLink.choose() != encoding {
+			return i, nil
+		}
+		data, sum, err := m.receive(r, min(BlockSize, d.Size-int64(n)*BlockSize), func(bytes int, took time.Duration) {
+			d.WholeLink.measure(bytes, took)
+			if i == 0 { // later blocks can arrive while each runs, and would seem to need no time
+				d.Link.Measure(bytes, took)
+			}
+		})
 		switch {
 		case errors.Is(err, errBadBlock):
 			return i, &Error{Code: WrongData, Msg: from.Request.URL.Host + " has sent wrong data", Err: err}
@@ -367,7 +381,9 @@ func receiveBlocks(from *http.Response, d Disk, blocks []uint32, each func(uint3
 var errBadBlock = errors.New("a block does not match its hash")
 
 // receive reads a block of size bytes. Its header: encoding (1 byte), length of the payload (4), hash of the block (32).
-func (m *blockMemory) receive(r io.Reader, size int64, link *LinkSpeed) (data []byte, sum [32]byte, err error) {
+func (m *blockMemory) receive(
+	r io.Reader, size int64, measure func(bytes int, took time.Duration),
+) (data []byte, sum [32]byte, err error) {
 	var head [37]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return nil, sum, cutError(err)
@@ -381,7 +397,7 @@ func (m *blockMemory) receive(r io.Reader, size int64, link *LinkSpeed) (data []
 	if _, err := io.ReadFull(r, payload); err != nil {
 		return nil, sum, cutError(err)
 	}
-	link.Measure(len(payload), time.Since(began))
+	measure(len(payload), time.Since(began))
 	switch head[0] {
 	case encodingZeros:
 		data = zeroBlock[:size]

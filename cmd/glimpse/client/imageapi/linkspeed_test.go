@@ -79,3 +79,43 @@ func TestSmallBlocksSayNothingAboutLink(t *testing.T) {
 		t.Error("the link counts as fast")
 	}
 }
+
+// The node needs 5 ms for each block, which says nothing about the link.
+func TestWholeDiskIsCompressedOnlyOnSlowLink(t *testing.T) {
+	for rate, want := range map[float64][]string{1e9: {" "}, 125e6: {" ", "zstd s2"}, 12.5e6: {" ", "zstd "}} {
+		synctest.Test(t, func(t *testing.T) {
+			data := make([]byte, BlockSize)
+			block := newBlock(encodingPlain, data, data)
+			asked := make(chan string, 100)
+			s := openVirtualSession(t, map[string]http.HandlerFunc{"node:80": func(w http.ResponseWriter, r *http.Request) {
+				asked <- r.URL.Query().Get("encoding") + " " + r.URL.Query().Get("prefer")
+				for i := 0; i < 600 && r.Context().Err() == nil; i++ {
+					time.Sleep(5 * time.Millisecond)
+					for k, packet := range slices.Collect(slices.Chunk(block, len(block)/4+1)) {
+						if i%100 == 50 && k == 1 { // a busy processor
+							time.Sleep(time.Second)
+						}
+						time.Sleep(time.Duration(float64(len(packet)) / rate * float64(time.Second)))
+						_, _ = w.Write(packet)
+						w.(http.Flusher).Flush()
+					}
+				}
+			}})
+			var blocks, received []uint32
+			for i := range uint32(600) {
+				blocks = append(blocks, i)
+			}
+			d := Disk{ImageID: "x", Size: 600 * BlockSize, WholeLink: new(DiskLink)}
+			note := func(n uint32, _ []byte, _ [32]byte) error { received = append(received, n); return nil }
+			testkit.Must(t, s.ReadBlocks(t.Context(), "http://node", d, blocks, time.Minute, note))
+			synctest.Sleep(time.Minute)
+			var got []string
+			for len(asked) > 0 {
+				got = append(got, <-asked)
+			}
+			if !slices.Equal(got, want) || !slices.Equal(received, blocks) {
+				t.Errorf("%.0f B/s: the requests are %q, and %d blocks have arrived", rate, got, len(received))
+			}
+		})
+	}
+}
