@@ -18,10 +18,25 @@ import (
 // compressed.
 func (r *request) allowCompression(o chunk.Object) { r.compressible = &o }
 
+// insistsOnZstd reports whether glimpse replicate asks, which needs no api.compress_downloads.
+func (r *request) insistsOnZstd() bool {
+	return r.header(httpread.CodingsHeader) == "zstd" && r.header("User-Agent") == httpread.OwnAgent
+}
+
+// compressionSettings returns the settings for this download. Without Codings, the node does not compress it.
+func (r *request) compressionSettings() (s compression.Settings) {
+	if c := r.server.cfg.Compression; c != nil {
+		if s = c.Settings; r.insistsOnZstd() {
+			s.Codings = []string{string(compression.Zstd)}
+		}
+	}
+	return s
+}
+
 // chooseCoding returns the coding in which the client may get the data, or "". It sets the headers that belong to this choice.
 func (r *request) chooseCoding(d content) compression.Coding {
-	c := r.server.cfg.Compression
-	if c == nil || !r.http.IsGet() {
+	c := r.compressionSettings()
+	if len(c.Codings) == 0 || !r.http.IsGet() {
 		return ""
 	}
 	h := &r.http.Response.Header
@@ -43,7 +58,7 @@ func (r *request) wantsUncompressedRange() bool {
 // codingFor returns a coding, or the reason why the download has none. Reasons that an operator must repair come last, so that
 // downloads for which compression is not meant raise no alarm.
 func (r *request) codingFor(d content) (compression.Coding, tally.Reason) {
-	c, agent := r.server.cfg.Compression, r.header("User-Agent")
+	c, agent := r.compressionSettings(), r.header("User-Agent")
 	offer := strings.Join(r.headerValues("Accept-Encoding"), ",")
 	own, coding := agent == httpread.OwnAgent, c.Choose(offer)
 	switch {
@@ -82,11 +97,12 @@ func (r *request) compressBody(
 	p *clientconn.Pacer,
 ) *compression.Body {
 	c, h := r.server.cfg.Compression, &r.http.Response.Header
-	if c == nil {
+	if len(r.compressionSettings().Codings) == 0 {
 		return nil
 	}
 	client := compression.Client{
 		Coding: coding, Address: r.server.clientAddress(r.http), Meter: deliveryMeter(r.http.Conn(), p),
+		ReadsInTurn: r.insistsOnZstd(),
 	}
 	if coding == "" {
 		_, why := r.codingFor(d)

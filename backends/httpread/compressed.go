@@ -13,7 +13,8 @@ const (
 	// OwnAgent is the User-Agent with which Glimpse reads images from another Glimpse. This agent also gets ranges in
 	// zstd. Content-Range then counts the bytes before the compression.
 	OwnAgent = "glimpse-transfer"
-	// CodingsHeader tells OwnAgent in an uncompressed response that the server has the coding zstd.
+	// CodingsHeader tells OwnAgent in an uncompressed response that the server has the coding zstd. In a request, it
+	// asks for this coding also from a node without api.compress_downloads.
 	CodingsHeader = "X-Glimpse-Codings"
 	// maxWindow is the limit of RFC 9659. It bounds the memory of a decoder.
 	maxWindow = 8 << 20

@@ -28,6 +28,9 @@ type Client struct {
 	Coding  Coding // a result of Choose
 	Address string // for the tally
 	Meter   Meter
+	// ReadsInTurn says that the client requests many ranges on one connection. Its earlier responses then count as the
+	// probe.
+	ReadsInTurn bool
 }
 
 // NewBody compresses plain, which has n bytes of an object from off. Close closes plain.
@@ -40,6 +43,9 @@ func (b *Body) WriteTo(w io.Writer) (int64, error) {
 	size := b.end - b.start
 	f := &filter{Body: b, out: newChunkedWriter(w), sum: b.service.newChecksum(b.object, size, b.codec), pos: b.start}
 	f.link = newLink(b.client.Meter, b.service.geometry.ChunkSize)
+	if b.client.ReadsInTurn {
+		f.link.older = Delivery{}
+	}
 	defer f.finish()
 	if err := f.sum.reach(f.pos); err != nil {
 		return 0, err

@@ -387,7 +387,9 @@ func TestWrongFormFailsInClient(t *testing.T) {
 		n := newNode(t, &store{data: mixedDisk(t)}, "", patient)
 		n.download(coding, 0, n.object.Size)
 		source, _ := n.cache.Digest(n.object, 1)
-		testkit.Must(t, n.cache.AddForm(t.Context(), n.object, 1, codecs[coding].kind, source, n.zeros[codecs[coding]]))
+		zeros, err := n.zeros[codecs[coding]]()
+		testkit.Must(t, err)
+		testkit.Must(t, n.cache.AddForm(t.Context(), n.object, 1, codecs[coding].kind, source, zeros))
 		var wire bytes.Buffer
 		testkit.Must(t, n.send(&wire, coding, 0, n.object.Size))
 		stream, _ := io.ReadAll(httputil.NewChunkedReader(&wire))

@@ -88,7 +88,10 @@ func (s *Service) breakEven(id jobID, ordinal, chunksLeft int) time.Duration {
 }
 
 // isMeasured reports whether the download has written enough for a measurement. Less would pass in the bursts that networks allow.
-func (f *filter) isMeasured() bool { return f.out.sent >= f.service.probeBytes() }
+func (f *filter) isMeasured() bool {
+	probe := f.service.probeBytes()
+	return f.out.sent >= probe || f.client.ReadsInTurn && f.link.measured().Bytes >= probe
+}
 
 // waitingPays reports whether the connection is so slow that the job for a chunk takes less time than its form saves.
 func (f *filter) waitingPays(index int) bool {

@@ -67,8 +67,8 @@ type Service struct {
 	downloads func() int
 	tally     *tally.Tally
 
-	zeros       map[*codec][]byte // the form of a full chunk of zeros
-	workers     chan *worker      // that are free
+	zeros       map[*codec]func() ([]byte, error) // the form of a full chunk of zeros
+	workers     chan *worker                      // that are free
 	verdicts    *lru.Cache[chunk.Key, verdict]
 	checkpoints *lru.Cache[checkpointID, *checkpoint]
 	splits      *lru.Cache[jobID, split]
@@ -108,7 +108,7 @@ type job struct {
 func New(c Config) (*Service, error) {
 	s := &Service{
 		Settings: c.Settings, cache: c.Cache, geometry: c.Geometry, patience: cmp.Or(c.Patience, defaultPatience),
-		zeros: map[*codec][]byte{}, jobs: map[jobID]*job{}, costs: map[*codec]cost{}, downloads: c.Downloads, tally: c.Tally,
+		zeros: map[*codec]func() ([]byte, error){}, jobs: map[jobID]*job{}, costs: map[*codec]cost{}, downloads: c.Downloads, tally: c.Tally,
 		workers: make(chan *worker, min(max(1, runtime.GOMAXPROCS(0)-1), maxWorkers)), // one processor stays free for requests
 	}
 	var err error
@@ -122,13 +122,14 @@ func New(c Config) (*Service, error) {
 		return nil, err
 	}
 	for _, name := range c.Codings {
-		codec := codecs[Coding(name)]
-		if codec == nil {
+		if codecs[Coding(name)] == nil {
 			return nil, fmt.Errorf("compression: unknown coding %q", name)
 		}
-		if s.zeros[codec], err = new(worker).encode(codec, nil, make([]byte, c.Geometry.ChunkSize-s.plainBytes())); err != nil {
-			return nil, err
-		}
+	}
+	for _, codec := range codecs { // most nodes never need them
+		s.zeros[codec] = sync.OnceValues(func() ([]byte, error) {
+			return new(worker).encode(codec, nil, make([]byte, c.Geometry.ChunkSize-s.plainBytes()))
+		})
 	}
 	for range cap(s.workers) {
 		s.workers <- new(worker)
@@ -175,7 +176,8 @@ func (constantForm) Close() error { return nil }
 
 func (s *Service) openForm(ctx context.Context, o chunk.Object, index int, c *codec) (chunk.Form, bool) {
 	if s.hasConstantForm(o, index) {
-		return constantForm{bytes.NewReader(s.zeros[c])}, true
+		form, err := s.zeros[c]()
+		return constantForm{bytes.NewReader(form)}, err == nil
 	}
 	return s.cache.OpenForm(ctx, o, index, c.kind)
 }

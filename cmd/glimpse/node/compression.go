@@ -11,13 +11,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// compressedDownloads is empty if downloads are not compressed.
+// compressedDownloads is empty until openCompression.
 type compressedDownloads struct {
 	*compression.Service
 	tally *tally.Tally // why downloads were not compressed
 }
 
-// openCompression creates the service for compressed downloads. It stays nil without api.compress_downloads.
+// openCompression creates the service for compressed downloads. glimpse replicate needs it on every node.
 func (n *Node) openCompression() (err error) {
 	count := func(name, help string, value func() int64) {
 		opts := prometheus.CounterOpts{Name: name, Help: help}
@@ -27,13 +27,9 @@ func (n *Node) openCompression() (err error) {
 		func() int64 { return n.compression.Stats().Saved })
 	count("glimpse_compression_input_bytes_total", "Bytes of the chunks that this node has compressed.",
 		func() int64 { return n.compression.Stats().Compressed })
-	settings := n.config.API.Settings
-	if len(settings.Codings) == 0 {
-		return nil
-	}
 	n.compression.tally = tally.New(compression.Reasons...)
 	n.compression.Service, err = compression.New(compression.Config{
-		Settings: settings, Cache: n.reads, Geometry: n.settings.Geometry, Tally: n.compression.tally,
+		Settings: n.config.API.Settings, Cache: n.reads, Geometry: n.settings.Geometry, Tally: n.compression.tally,
 		Downloads: func() int { return n.proxy.ActiveDownloads() },
 	})
 	if err == nil {

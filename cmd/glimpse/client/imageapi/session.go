@@ -49,8 +49,9 @@ type Session struct {
 	omitted  []candidate
 	obstacle error // see NodeObstacle
 
-	slowNodes sync.Map // has the addresses for which isSlow is true
-	zstdNodes sync.Map // has the known results of AcceptsZstd, by the address
+	slowNodes           sync.Map    // has the addresses for which isSlow is true
+	compressesDownloads atomic.Bool // see CompressDownloads
+	zstdNodes           sync.Map    // has the known results of AcceptsZstd, by the address
 
 	hasAdminRole bool // of the token; false if Keystone was not asked
 }

@@ -30,6 +30,10 @@ func (s *Session) isSlow(base string) bool {
 	return slow
 }
 
+// CompressDownloads makes nodes compress on a slow link also without api.compress_downloads. It is for copies between
+// clouds, which are few. A storm of hypervisors must not take the processors of such nodes.
+func (s *Session) CompressDownloads() { s.compressesDownloads.Store(true) }
+
 // openFile requests the file of an image or a range of it. It asks for a compressed range if the link to this node was slow.
 // With the size, a node still sends this file after it has converted the image.
 func (s *Session) openFile(
@@ -38,6 +42,9 @@ func (s *Session) openFile(
 	//mutate:replace cmd/tests/systest.TestGuestsAndDownloadsContinueAfterConversion (size, => (0,
 	header.Set(image.FileSizeHeader, strconv.FormatInt(size, 10))
 	header.Set("User-Agent", httpread.OwnAgent)
+	if s.compressesDownloads.Load() {
+		header.Set(httpread.CodingsHeader, "zstd")
+	}
 	if s.isSlow(base) && header.Get("Range") != "" {
 		httpread.OfferZstd(header)
 	}

@@ -210,6 +210,7 @@ func (r *Replicator) download(
 	if *m.Size == 0 {
 		return nil
 	}
+	from.CompressDownloads()
 	c := pull.Config{
 		Session: from.Session, Image: m, VerifyHash: true, Streams: 1, MaxNodes: 1, StallTimeout: r.StallTimeout,
 		GiveUpTimeout: giveUpTimeout, Progress: func(int64) {},
