@@ -172,3 +172,13 @@ func TestTrialDoesNotBecomeOwner(t *testing.T) {
 		checkRefusal(t, "another node", startNode(t, Config{URL: url}, "other"), registry.ErrCopiedDatabase)
 	})
 }
+
+// Any other new node would replace the stopped one.
+func TestTrialDoesNotReplaceStoppedNode(t *testing.T) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
+		c := Config{URL: url}
+		testkit.Must(t, startCloud(t, c).Leave(t.Context()))
+		testkit.Must(t, startNode(t, Config{URL: url, Trial: true}, "trial").Leave(t.Context()))
+		checkRefusal(t, "the same node without the setting", startNode(t, c, "trial"), errUnclaimed)
+	})
+}

@@ -98,7 +98,7 @@ func (w *writer) mayTakeOver(u *user) bool {
 		return true
 	}
 	// A trial must not become the owner of a dump: its deletions would follow as soon as the setting is gone.
-	//mutate:false TestTrialDoesNotBecomeOwner
+	//mutate:false TestTrialDoesNotReplaceStoppedNode
 	if w.db.config.Trial {
 		return false
 	}
