@@ -84,7 +84,7 @@ type Caps struct {
 	NoReplace   bool  // Commit never replaces an existing object
 	Pending     bool  // Pending lists unfinished uploads. Without it, the data of uploads stays in the store after a crash
 	InUse       bool  // Delete can return ErrInUse, and the store is an InUseChecker
-	PartSize    int64 // size of the first part of a PartWriter; 0: Create returns no PartWriter
+	PartSize    int64 // configured size of the parts of a PartWriter; 0: Create returns no PartWriter
 }
 
 // Info is the result of Stat.

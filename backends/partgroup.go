@@ -1,6 +1,7 @@
 package backends
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -13,6 +14,8 @@ import (
 // PartGroup sends the parts of one upload, and keeps the error that has ended the upload.
 type PartGroup struct {
 	Window *PartWindow
+	// PartSize is the size of all parts but the last. If it is below the window's size, more parts fit into the window.
+	PartSize int64 // 0: the window's size
 
 	running int // guarded by Window
 	room    partRoom
@@ -46,7 +49,7 @@ func (g *PartGroup) Wait() error {
 // Start waits for room in the window, and then calls part in the background. The requests of part use its context,
 // Retries.Call, Fallback.Do with the given Call, and MeasureParts.
 func (g *PartGroup) Start(ctx context.Context, size int64, part func(context.Context, Call) error) (wait func() error) {
-	round, isExtra := g.Window.enter(&g.running)
+	round, isExtra := g.Window.enter(&g.running, g.fullPart(), size)
 	call := Call{transfer: g, width: g.Window.basic, offset: g.started.Add(size), usual: g.Window.usualTime(size)}
 	send := func(ctx context.Context) error { return part(ctx, call) }
 	result := make(chan error, 1)
@@ -57,7 +60,7 @@ func (g *PartGroup) Start(ctx context.Context, size int64, part func(context.Con
 		err := g.run(ctx, round, size, send)
 		if isExtra && errors.Is(err, ErrSlowDown) { // the upload's other parts may have kept the server busy
 			g.Window.leave(&g.running)
-			round, _ = g.Window.enter(&g.running)
+			round, _ = g.Window.enter(&g.running, g.fullPart(), size)
 			err = g.run(ctx, round, size, send)
 		}
 		result <- g.Fail(err)
@@ -65,12 +68,17 @@ func (g *PartGroup) Start(ctx context.Context, size int64, part func(context.Con
 	return sync.OnceValue(func() error { return <-result })
 }
 
+// fullPart returns the bytes of the window that a running part takes.
+func (g *PartGroup) fullPart() int64 {
+	return min(cmp.Or(g.PartSize, g.Window.partSize), g.Window.partSize)
+}
+
 func (g *PartGroup) run(ctx context.Context, round *partRound, size int64, send func(context.Context) error) error {
 	if err := g.Err(); err != nil {
 		return err
 	}
 	ctx = OnSlowDown(ctx, func() { g.Window.slowDown(round) })
-	if size >= g.Window.partSize {
+	if size >= g.fullPart() { // the time of a short last part is mostly latency
 		var once sync.Once
 		before := g.hold(0)
 		ctx = context.WithValue(ctx, speedReportKey{}, speedReport(func(s partSpeed) {
@@ -122,7 +130,7 @@ func (t measuredTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 // the first byte, when the buffers of the connection are full. A shorter sample would show how these buffers grow, and
 // would hide the wait for the answer.
 const (
-	largePart               = 4 * socketBytes
+	largePart               = 2 * socketBytes
 	sampleBytes, sampleTime = socketBytes * 3 / 4, 1500 * time.Millisecond
 	sampleStep              = 500 * time.Millisecond
 )

@@ -27,7 +27,7 @@ type PartPlan struct {
 // PlanParts returns the smallest equal parts for a known size. For the size -1, the later parts are larger if mayGrow
 // is true. So only large images need much memory.
 func PlanParts(configured, size int64, mayGrow bool) (PartPlan, error) {
-	part := partSizeFor(size, MaxParts, configured)
+	part := PartSizeFor(size, MaxParts, configured)
 	if part > maxPartSize {
 		return PartPlan{}, ErrTooManyParts
 	}
@@ -36,13 +36,13 @@ func PlanParts(configured, size int64, mayGrow bool) (PartPlan, error) {
 	return p, nil
 }
 
-// partSizeFor returns the smallest multiple of unit with which count parts hold size bytes.
-func partSizeFor(size, count, unit int64) int64 { return (max(size-1, 0)/count/unit + 1) * unit }
+// PartSizeFor returns the smallest multiple of unit with which count parts hold size bytes.
+func PartSizeFor(size, count, unit int64) int64 { return (max(size-1, 0)/count/unit + 1) * unit }
 
 // Fit implements PartWriter.FitParts.
 func (p *PartPlan) Fit(largestObject, largestPart int64) {
 	if p.grows {
-		needed := partSizeFor(largestObject-smallParts*p.first, MaxParts-smallParts, p.first)
+		needed := PartSizeFor(largestObject-smallParts*p.first, MaxParts-smallParts, p.first)
 		p.later = max(min(needed, largestPart, maxPartSize)/p.first, 1) * p.first
 	}
 }

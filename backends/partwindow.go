@@ -29,7 +29,7 @@ const (
 // grows while the requests keep their speed. It shrinks if they become slower, and after ErrSlowDown. All uploads
 // share the window, because one upload alone would also gain speed at the cost of the others.
 type PartWindow struct {
-	partSize int64 // the time of a smaller part is mostly latency, and is not measured
+	partSize int64 // the width counts parts of this size
 	first    int
 	basic    int // see Fallback
 	widest   int
@@ -77,14 +77,16 @@ func (w *PartWindow) usualTime(size int64) time.Duration {
 
 // enter waits until an upload may send another part. The window guards running, the number of the upload's parts.
 // The wait ends at the latest with these parts. isExtra says that the first width had no room for the part.
-func (w *PartWindow) enter(running *int) (r *partRound, isExtra bool) {
+// Each running part takes fullPart bytes of the window.
+func (w *PartWindow) enter(running *int, fullPart, size int64) (r *partRound, isExtra bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if *running == 0 && time.Since(w.lastUse) > windowLifetime {
 		w.rest, w.lastRest, w.best, w.lastRoom = 0, 0, 0, 0
 		w.beginRound(w.first)
 	}
-	for *running >= w.round.width || *running >= w.basic && w.fallback.IsNarrow() {
+	for int64(*running)*fullPart+min(max(size, 1), fullPart) > int64(w.round.width)*w.partSize ||
+		*running >= w.widest || *running >= w.basic && w.fallback.IsNarrow() {
 		w.round.wasFull = true
 		w.changed.Wait()
 	}

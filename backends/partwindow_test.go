@@ -61,7 +61,7 @@ type endlessBody struct{}
 func (endlessBody) Read(p []byte) (int, error) { return len(p), nil }
 
 func (s *pacedServer) upload(ctx context.Context, w *backends.PartWindow, part int64, parts int) error {
-	g := backends.PartGroup{Window: w}
+	g := backends.PartGroup{Window: w, PartSize: part}
 	for range parts {
 		if s.awaitsRoom {
 			g.AwaitRoom(part)
@@ -209,6 +209,34 @@ func TestUploadBeginsWithRoomOfLastOne(t *testing.T) {
 			// The first of several uploads can have started its second part before the others begin.
 			if all.Wait(); running != c.most && (c.uploads == 1 || running > c.most+1) {
 				t.Errorf("%s: %d parts begin at once, want %d", name, running, c.most)
+			}
+		})
+	}
+}
+
+func TestSmallerPartsShareTheWindow(t *testing.T) {
+	for name, c := range map[string]struct {
+		server   *pacedServer
+		isNarrow bool
+		most     int
+		within   time.Duration
+	}{
+		"wide store":      {server: &pacedServer{each: 5, total: 1e6}, most: 10, within: 8 * time.Second},
+		"narrow store":    {server: &pacedServer{each: 1.3, total: 1.3}, most: 2, within: 190 * time.Second},
+		"buffering proxy": {server: &pacedServer{each: 2, total: 2, buffers: true}, most: 2, within: 125 * time.Second},
+		"one request":     {server: &pacedServer{each: 5, total: 5, accepts: 1}, most: 1, within: time.Minute},
+		"narrow window":   {server: &pacedServer{each: 5, total: 1e6}, isNarrow: true, most: 1, within: time.Minute},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, began := c.server, time.Now()
+			s.awaitsRoom = true
+			w := s.newWindow(64*mib, 1)
+			if c.isNarrow {
+				w.KeepNarrow()
+			}
+			err := s.upload(t.Context(), w, 24*mib, 10)
+			if took := time.Since(began); err != nil || s.most != c.most || took > c.within {
+				t.Errorf("%s: %d parts at once, %v: %v", name, s.most, took, err)
 			}
 		})
 	}

@@ -53,7 +53,7 @@ type Config struct {
 	CAFile          string                 // PEM file; "": the certificates of the system
 	Insecure        bool                   // do not check certificates
 	Proxy           httpread.Proxy         // for Keystone and for Swift
-	PartSize        int64                  // size of a segment; see backends.PlanParts
+	PartSize        int64                  // size of a segment; see segmentSize and backends.PlanParts
 	Small           int64                  // smaller objects have no segments, and are in memory until Commit
 	NoReplace       bool                   // the server supports If-None-Match, which the first upload checks. Ceph's gateway does not; its connections serve one read each
 	ExpireSoon      time.Duration          // remaining time at which a token is renewed

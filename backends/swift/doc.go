@@ -30,7 +30,8 @@
 // range, the store reads the segments directly. It checks each segment against the listing.
 // By default, Swift sends only one segment per second after the first ten of a response
 // (rate_limit_segments_per_sec). Reads of ranges, as the cache makes them, stay below this
-// limit.
+// limit. Glance reads an object with one request. So an upload of a known size uses smaller
+// segments than the configured ones only as far as this limit causes no pause.
 //
 // Data that can remain or be lost:
 //   - A crash leaves segments behind. Pending finds them by the marker, or by the missing

@@ -70,8 +70,8 @@ type Driver struct {
 	// smaller images become one object without segments, and stay in memory until their upload ends
 	LargeObjectSize megabytes `yaml:"large_object_size" default:"1MiB" rare:"true"`
 	// size of a segment, rounded down to a multiple of 4MiB. A number without a unit means MB, as in Glance.
-	// cache.memory.size must be at least four times this size, so 768MiB for Glance's default of 200. Large images get
-	// larger segments
+	// cache.memory.size must be at least four times this size, so 768MiB for Glance's default of 200. An image of a
+	// known size gets smaller segments, down to 16MiB, if 11 of them hold it. Very large images get larger segments
 	LargeObjectChunkSize megabytes `yaml:"large_object_chunk_size" default:"64MiB" rare:"true"`
 	// the node replaces a token so many seconds before it expires
 	ExpireSoonInterval int64 `yaml:"expire_soon_interval" default:"60" min:"0" max:"86400" rare:"true"`

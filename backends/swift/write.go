@@ -34,15 +34,32 @@ func (s *Store) newWriter(ctx context.Context, p objectRef, size int64) (backend
 	if !isValidName(p.object) {
 		return nil, errInvalidKey
 	}
-	plan, err := backends.PlanParts(s.config.PartSize, size, true)
+	plan, err := backends.PlanParts(s.config.segmentSize(size), size, true)
 	if err != nil {
 		return nil, fmt.Errorf("swift: %w", err)
 	}
 	at := s.locatorFor(p, p.object)
 	w := &writer{s: s, object: p, at: at, committedAt: at, upload: newUpload(p.object), size: size, plan: plan}
 	w.ctx, w.stop = context.WithCancelCause(ctx)
-	w.parts.Window = s.window
+	w.parts.Window, w.parts.PartSize = s.window, w.PartSize()
 	return w, nil
+}
+
+const (
+	// freeSegments is the number of segments that Swift sends without a pause. Its default rate limit begins after ten
+	// segments, and lets the next one pass at once.
+	freeSegments = 11
+	// minSegment keeps the latency a small share of a request.
+	minSegment = 16 << 20
+)
+
+// segmentSize returns smaller segments than the configured ones if Glance can read the object as fast. Several of them
+// fit into the bytes that an upload may send before it knows the speed of the store.
+func (c *Config) segmentSize(size int64) int64 {
+	if size < 0 || size < min(c.Small, c.PartSize) || c.Limited {
+		return c.PartSize
+	}
+	return min(max(backends.PartSizeFor(size, freeSegments, chunk.DefaultGeometry.ChunkSize), minSegment), c.PartSize)
 }
 
 var _ backends.PartWriter = (*writer)(nil)
