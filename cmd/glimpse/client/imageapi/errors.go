@@ -35,6 +35,8 @@ type Error struct {
 	Msg    string
 	Err    error // cause, or nil
 	Status int   // HTTP status of the response, or 0
+
+	isFromProxy bool
 }
 
 func (e *Error) Error() string {
@@ -117,7 +119,7 @@ func responseError(r *http.Response) error {
 	} else if isRedirect(r.StatusCode) {
 		msg += "; redirects are not supported: set the endpoint to the target of the redirect"
 	}
-	return &Error{Code: codeOfStatus(r.StatusCode), Msg: msg, Status: r.StatusCode}
+	return &Error{Code: codeOfStatus(r.StatusCode), Msg: msg, Status: r.StatusCode, isFromProxy: isFromProxy(r)}
 }
 
 func isRedirect(status int) bool { return status >= 300 && status < 400 }

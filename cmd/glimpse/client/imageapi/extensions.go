@@ -28,14 +28,24 @@ func MayLackExtension(err error) bool {
 // isDropped reports whether the server has closed the connection without an answer. The HTTP client then closes its end,
 // and may report a failed write of the body.
 func isDropped(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed)
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) ||
+		errors.Is(err, net.ErrClosed)
 }
 
-// refusesExtension reports whether a request for an extension has not reached its handler. Nodes send a request id.
+// IsProxyLimit reports whether a proxy has refused the size of a body. Its limit may differ for each path.
+func IsProxyLimit(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.isFromProxy && e.Status == http.StatusRequestEntityTooLarge
+}
+
+// isFromProxy reports whether no node has made this response. Nodes send a request id.
+func isFromProxy(r *http.Response) bool { return r.Header.Get("X-Openstack-Request-Id") == "" }
+
+// refusesExtension reports whether a request for an extension has not reached its handler.
 func refusesExtension(r *http.Response) bool {
-	isFromProxy := r.Header.Get("X-Openstack-Request-Id") == "" && r.StatusCode <= http.StatusMethodNotAllowed
+	isBlocked := isFromProxy(r) && r.StatusCode <= http.StatusMethodNotAllowed
 	return strings.Contains(r.Request.URL.Path, extensionPrefix) &&
-		(isFromProxy || isRedirect(r.StatusCode) || r.StatusCode == http.StatusUnauthorized)
+		(isBlocked || isRedirect(r.StatusCode) || r.StatusCode == http.StatusUnauthorized)
 }
 
 // isPathRefused reports whether an extension has answered 401 to a valid token. Another login would only cost time.

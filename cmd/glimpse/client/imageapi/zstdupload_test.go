@@ -1,6 +1,8 @@
 package imageapi
 
 import (
+	"net"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -24,6 +26,15 @@ func TestUploadIsCompressedUntilLinkProvesFast(t *testing.T) {
 	} {
 		if link.Measure(step.bytes, step.waited); link.IsFast() != step.isFast {
 			t.Fatalf("step %d: %+v", i, step)
+		}
+	}
+}
+
+// A service closes the connection after its refusal. The failed write of the body can overtake that answer.
+func TestFailedWriteMayBeRefusalOfExtension(t *testing.T) {
+	for cause, want := range map[error]bool{syscall.EPIPE: true, syscall.ECONNRESET: true, syscall.ETIMEDOUT: false} {
+		if MayLackExtension(unreachableError("host", &net.OpError{Op: "write", Err: cause})) != want {
+			t.Errorf("%v: want %v", cause, want)
 		}
 	}
 }

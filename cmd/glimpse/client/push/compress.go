@@ -172,6 +172,8 @@ func (u *zstdUpload) keep(ctx context.Context, data []byte) error {
 // allowsPlainUpload reports whether send has failed with err because the service may lack compressed uploads.
 func (u *zstdUpload) allowsPlainUpload(ctx context.Context, err error) bool {
 	switch {
+	case imageapi.IsProxyLimit(err) && (u.File != nil || !u.window.isConfirmed): // a node may have got the start
+		return u.awaitQueued(ctx, u.target.ImageID)
 	//mutate:replace TestConfirmedStreamIsNotSentAgain u.window.isConfirmed => false
 	case err == nil || u.window.isConfirmed:
 		return false

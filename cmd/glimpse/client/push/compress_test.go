@@ -130,6 +130,7 @@ func TestRefusedCompressionContinuesWithPlainData(t *testing.T) {
 		"earlier release":        refuseAfter(100, http.StatusNotFound),
 		"proxy that collects":    refuseAfter(1<<30, http.StatusMultipleChoices),
 		"proxy without chunks":   refuseAfter(0, http.StatusLengthRequired),
+		"proxy with a limit":     refuseAfter(100, http.StatusRequestEntityTooLarge),
 		"node without memory":    refuseAfter(0, http.StatusTooManyRequests),
 		"proxy that disconnects": func(w http.ResponseWriter, _ *http.Request) { dropConnection(w) },
 	} {
@@ -140,6 +141,29 @@ func TestRefusedCompressionContinuesWithPlainData(t *testing.T) {
 				s.upload = func(w http.ResponseWriter, r *http.Request) bool { refuse(w, r); return true }
 				s.mustPush(t, s.newPush(t, data, isStream), data)
 			})
+		}
+	}
+}
+
+// A proxy may allow large bodies only for the paths of the Image API. It counts a chunked body while the node reads it.
+func TestOnlySizeLimitOfProxyIsFollowedByPlainData(t *testing.T) {
+	for _, requestID := range []string{"", "req-1"} {
+		s, data := newZstdService(t), make([]byte, minLead+4<<20)
+		s.progress = func(w http.ResponseWriter, _ *http.Request) bool {
+			fmt.Fprintf(w, `{"node": "n", "received": %d}`, len(data))
+			return true
+		}
+		s.upload = func(w http.ResponseWriter, r *http.Request) bool {
+			_, _ = io.Copy(io.Discard, r.Body)
+			w.Header().Set("X-Openstack-Request-Id", requestID)
+			w.WriteHeader(http.StatusRequestEntityTooLarge)
+			return true
+		}
+		p := s.newPush(t, data, false)
+		if requestID == "" {
+			s.mustPush(t, p, data)
+		} else if _, _, err := p.Run(t.Context()); err == nil || s.calls[1] != 0 {
+			t.Errorf("the limit of a node: %v after %d plain uploads", err, s.calls[1])
 		}
 	}
 }
