@@ -128,6 +128,9 @@ func auditAction(method, path string) string {
 // auditedType returns the type of the resource in a path, such as service/storage/image/images/image/file.
 func auditedType(path string) string {
 	uri, previous := "service/storage/image", ""
+	if strings.HasPrefix(path, "/glimpse/") { // a compressed upload has the type of a plain one
+		path = strings.TrimSuffix(path, ".zst")
+	}
 	for part := range strings.SplitSeq(path, "/") {
 		part = cleanPart(part)
 		if _, ok := auditedParts[part]; ok {

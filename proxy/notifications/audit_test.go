@@ -16,6 +16,8 @@ func TestAuditEventsHaveActionAndTypeOfRequest(t *testing.T) {
 		{"GET", "/v2/images/i", "read", "service/storage/image/images/image"},
 		{"PATCH", "/v2/images/i", "update", "service/storage/image/images/image"},
 		{"PUT", "/v2/images/i/file", "update", "service/storage/image/images/image/file"},
+		{"PUT", "/glimpse/v1/images/i/file.zst", "update", "service/storage/image/images/image/file"}, // as /file
+		{"PUT", "/v2/images/i/tags/file.zst", "update", "service/storage/image/images/image/tags/tag"},
 		{"GET", "/v2/images/i/file", "read/list", "service/storage/image/images/image/file"},
 		{"POST", "/v2/images/i/members", "create", "service/storage/image/images/image/members"},
 		{"DELETE", "/v2/images/i/members/p", "delete", "service/storage/image/images/image/members/member"},
