@@ -40,7 +40,14 @@ func (s *Source) ReadRange(ctx context.Context, r Resolved, off, n int64, w io.W
 	}
 	t := s.newTransfer(ctx, r, off, w)
 	defer t.dropQueue()
-	err := t.finish(ctx, off, off+n)
+	if t.width != nil && pause.HasLimiter(ctx) {
+		got, err := s.readOnce(ctx, r, off, n, &pacedWriter{to: w})
+		if !errors.Is(err, errSlowStream) {
+			return got, err
+		}
+		t.written += got
+	}
+	err := t.finish(ctx, t.written, off+n)
 	return t.written - off, err
 }
 

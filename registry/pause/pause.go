@@ -81,6 +81,9 @@ func WithLimiter(ctx context.Context, l Limiter) context.Context {
 	return context.WithValue(ctx, limiterKey{}, l)
 }
 
+// HasLimiter reports whether ForBytes may wait.
+func HasLimiter(ctx context.Context) bool { return ctx.Value(limiterKey{}) != nil }
+
 // ForBytes waits until the periodic service that works with ctx may read or write n more bytes, or returns the cause
 // of the end of ctx. Other work does not wait. Don't hold a lock, a transaction or a buffer meanwhile.
 func ForBytes(ctx context.Context, n int64) error {
