@@ -43,7 +43,7 @@ func (r *request) isCompressed() bool {
 func withDecoder(fn handlerFunc) handlerFunc {
 	return func(r *request) error {
 		all := r.server.cfg.Uploads
-		if r.decoder = all.Begin(r.uploadID(r.header(uploadKeyHeader))); r.decoder == nil {
+		if r.decoder = all.Begin(r.uploadID(r.header(uploadKeyHeader)), r.caller.ProjectID); r.decoder == nil {
 			writeError(r.http, fasthttp.StatusTooManyRequests,
 				"This node has no memory for another compressed upload. Send the image without compression.")
 			return nil

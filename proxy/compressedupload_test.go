@@ -163,8 +163,8 @@ func TestCompressedUploadsHaveLimitedMemory(t *testing.T) {
 	n := newNode(t, nil)
 	all, id := n.server.cfg.Uploads, n.newImage(memberToken, "")
 	var last *compression.Upload
-	for range 32 {
-		last = all.Begin(compression.UploadID{})
+	for i := range 32 {
+		last = all.Begin(compression.UploadID{}, strconv.Itoa(i))
 	}
 	if r := n.uploadZstd(memberToken, id, zstdFrame([]byte("data"))); r.code != 429 {
 		t.Errorf("upload 33: %d %s", r.code, r.body)

@@ -65,18 +65,24 @@ func NewUploadID(user, project, key string) UploadID {
 // Upload is a running upload.
 type Upload struct {
 	id      UploadID
+	project string
 	decoded atomic.Int64
 }
 
 // Begin returns nil if the node has no memory for another decoder. Otherwise the caller must call End.
-func (all *Uploads) Begin(id UploadID) *Upload {
+// The last quarter of the decoders is for projects that have none, so that one project can't take all of them.
+func (all *Uploads) Begin(id UploadID, project string) *Upload {
 	all.mu.Lock()
 	defer all.mu.Unlock()
+	limit := all.limit
+	if slices.ContainsFunc(all.running, func(u *Upload) bool { return u.project == project }) {
+		limit -= limit / 4
+	}
 	//mutate:false proxy.TestCompressedUploadsHaveLimitedMemory
-	if len(all.running) >= all.limit {
+	if len(all.running) >= limit {
 		return nil
 	}
-	u := &Upload{id: id}
+	u := &Upload{id: id, project: project}
 	all.running = append(all.running, u)
 	return u
 }
