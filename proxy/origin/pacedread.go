@@ -7,7 +7,7 @@ import (
 )
 
 // A periodic service waits for its rate most of the time. With parallel requests, it would hold the buffers that
-// uploads and copies can borrow, and would gain nothing. So it reads with one request while that request is fast enough.
+// uploads and copies can borrow, and would gain nothing. So it reads with one request while that is fast enough.
 
 // paceTime is the time over which a pacedWriter compares a stream with its destination.
 const paceTime = 2 * time.Second
