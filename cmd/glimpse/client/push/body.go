@@ -52,7 +52,7 @@ func (c Config) newStallTimer(ctx context.Context, id string, isComplete func() 
 	t = time.AfterFunc(time.Hour, func() {
 		if isComplete() {
 			var m imageapi.Image
-			err := retryUnreachable(ctx, func() (err error) { m, err = c.Session.ShowImage(ctx, id); return err })
+			err := imageapi.Retry(ctx, func() (err error) { m, err = c.Session.ShowImage(ctx, id); return err })
 			if err != nil {
 				blindChecks.Add(1)
 			}

@@ -177,7 +177,7 @@ func (u *partsUpload) sendParts(ctx context.Context) error {
 		}
 		part := u.newPart(i, func() {}, func() {})
 		attempts, began := 0, time.Now()
-		err := retryUnreachable(ctx, func() error {
+		err := imageapi.Retry(ctx, func() error {
 			attempts++
 			return u.Session.UploadPart(ctx, u.node.URL, u.id, u.key, i, part)
 		})

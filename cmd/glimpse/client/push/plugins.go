@@ -42,7 +42,7 @@ func (r *Request) hasFormatsOfDisk() bool {
 func (r *Request) runWithPlugins(ctx context.Context, f localFile) (m imageapi.Image, proof string, err error) {
 	var features imageapi.Features
 	var methods []string
-	err = retryUnreachable(ctx, func() (err error) {
+	err = imageapi.Retry(ctx, func() (err error) {
 		if features, err = r.Session.ListFeatures(ctx); err == nil {
 			methods, err = r.Session.ListImportMethods(ctx)
 		}

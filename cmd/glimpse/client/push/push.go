@@ -12,7 +12,6 @@ import (
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/swap"
 	"glimpse/registry/image"
-	"glimpse/registry/pause"
 )
 
 // Config describes a push.
@@ -80,19 +79,6 @@ func (c Config) Run(ctx context.Context) (imageapi.Image, string, error) {
 	}
 }
 
-// retryUnreachable repeats an idempotent request while the service does not answer.
-func retryUnreachable(ctx context.Context, do func() error) error {
-	for attempt := 0; ; attempt++ {
-		err := do()
-		if imageapi.CodeOf(err) != imageapi.Unreachable || attempt == maxAttempts-1 {
-			return err
-		}
-		if pause.For(ctx, firstRetryDelay<<attempt) != nil {
-			return err
-		}
-	}
-}
-
 // createImage creates the image without data, with an id with which it can be found after a lost response.
 func (c Config) createImage(ctx context.Context) (m imageapi.Image, err error) {
 	a := maps.Clone(c.Attributes)
@@ -105,7 +91,7 @@ func (c Config) createImage(ctx context.Context) (m imageapi.Image, err error) {
 		return m, err
 	}
 	lost := false
-	err = retryUnreachable(ctx, func() error {
+	err = imageapi.Retry(ctx, func() error {
 		// An interrupt must not cancel this request, because the result would be unknown.
 		//mutate:replace TestInterruptedCreateLeavesNoImage context.WithoutCancel(ctx) => ctx
 		createCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), createTimeout)
@@ -155,7 +141,7 @@ func (c Config) deleteImage(ctx context.Context, id string) error {
 	if c.Attributes["protected"] == true { // if this fails, the deletion names the cause
 		_ = c.Session.UpdateImage(ctx, imageapi.Record{"id": id, "protected": true}, imageapi.Record{"protected": false})
 	}
-	err := retryUnreachable(ctx, func() error { return c.Session.DeleteImage(ctx, id) })
+	err := imageapi.Retry(ctx, func() error { return c.Session.DeleteImage(ctx, id) })
 	if imageapi.CodeOf(err) == imageapi.NotFound {
 		return nil
 	}

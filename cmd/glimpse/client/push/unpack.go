@@ -42,7 +42,8 @@ func (r *Request) judge(f localFile) (v unpack.Verdict, err error) {
 // unpack replaces an archive by the disk in it, and returns the disk format.
 func (r *Request) unpack(ctx context.Context, f *localFile) (format string, err error) {
 	var features imageapi.Features
-	if err := retryUnreachable(ctx, func() (err error) { features, err = r.Session.ListFeatures(ctx); return err }); err != nil {
+	listFeatures := func() (err error) { features, err = r.Session.ListFeatures(ctx); return err }
+	if err := imageapi.Retry(ctx, listFeatures); err != nil {
 		return "", err
 	}
 	o := r.unpackOptions(f.Size())

@@ -247,7 +247,7 @@ func (r *Request) askServiceToCheck(ctx context.Context) (checks bool, err error
 		return false, nil
 	}
 	var features imageapi.Features
-	err = retryUnreachable(ctx, func() (err error) { features, err = r.Session.ListFeatures(ctx); return err })
+	err = imageapi.Retry(ctx, func() (err error) { features, err = r.Session.ListFeatures(ctx); return err })
 	if checks = features.ChecksExpectedHash(); checks {
 		r.Attributes[image.ExpectedHashProperty] = string(r.Expected)
 	}
