@@ -149,7 +149,9 @@ func (r *Replicator) compare(ctx context.Context, c Comparison) (_ Comparison, e
 	c.deactivate = c.Source.Text("status") == "deactivated" && c.Copy.Text("status") == "active"
 	c.reactivate = c.Source.Text("status") == "active" && c.Copy.Text("status") == "deactivated" && !c.isUnselected
 	c.mark = r.wantedMark(c.Source, c.Copy)
-	if c.isUnselected && readMark(c.Copy).original == "" { // the copy shows what the original has been
+	// A copy without a mark shows the former visibility of its original, unless Config.Visibility has changed it.
+	showsOriginal := r.Visibility == "" || r.Visibility == r.Selection.Visibility
+	if c.isUnselected && readMark(c.Copy).original == "" && showsOriginal {
 		c.mark.visibility = wider(c.mark.visibility, c.Copy.Text("visibility"))
 	}
 	r.compareAttributes(&c)

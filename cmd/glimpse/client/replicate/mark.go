@@ -99,7 +99,12 @@ func (r *Replicator) wantedMark(source, copied imageapi.Record) mark {
 		return mark{}
 	}
 	m.source, m.original = sourceDigest(r.From), source.Text("id")
-	m.owner, m.toProject, m.login = m.digest(source.Text("owner")), m.digest(r.Owner), m.digest(r.To.ProjectID)
+	m.owner, m.toProject = m.digest(source.Text("owner")), m.digest(r.Owner)
+	// A customer who has copied an own image may be moving it. Public images are those of the operator.
+	//mutate:true cmd/glimpse.TestSyncBetweenCopyAndDeletionKeepsMovedImage
+	if m.login != m.digest(copied.Text("owner")) || source.Text("visibility") == "public" {
+		m.login = m.digest(r.To.ProjectID)
+	}
 	m.visibility, m.protected = wider(m.visibility, source.Text("visibility")), source["protected"] == true
 	return m
 }
@@ -108,6 +113,14 @@ func (r *Replicator) wantedMark(source, copied imageapi.Record) mark {
 func (r *Replicator) isMine(m mark) bool {
 	//mutate:replace cmd/glimpse.TestSyncDeletesOnlyItsOwnCopies && m.toProject == m.digest(r.Owner) =>
 	return m.source == sourceDigest(r.From) && m.toProject == m.digest(r.Owner)
+}
+
+// isGivenAway reports whether a marked copy has got another owner in the target.
+func (r *Replicator) isGivenAway(copied imageapi.Record, m mark) bool {
+	if r.Owner != "" {
+		return copied.Text("owner") != r.Owner
+	}
+	return m.owner != m.digest("") && m.owner != m.digest(copied.Text("owner"))
 }
 
 // ownTags returns the tags that users have given to an image.

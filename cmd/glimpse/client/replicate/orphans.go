@@ -100,7 +100,7 @@ func (r *Replicator) removeOrphan(ctx context.Context, c Comparison) error {
 		return err
 	}
 	m := readMark(copied)
-	if !r.isMine(m) {
+	if !r.isMine(m) || r.isGivenAway(copied, m) {
 		return errChanged
 	}
 	_, now, err := r.lookForOriginal(ctx, m)

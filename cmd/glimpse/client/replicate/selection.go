@@ -64,7 +64,8 @@ func (s Selection) matches(m imageapi.Record) bool {
 func (r *Replicator) matchesCopy(copied imageapi.Record, m mark) bool {
 	s := r.Selection
 	isVisible := s.allowsVisibility(m.visibility) || r.Visibility == "" && s.allowsVisibility(copied.Text("visibility"))
-	return isVisible && (s.Owner == "" || m.owner == m.digest(s.Owner))
+	//mutate:replace cmd/glimpse.TestOwnerSelectsNoCopyOfAnotherProject !r.isGivenAway(copied, m) && =>
+	return !r.isGivenAway(copied, m) && isVisible && (s.Owner == "" || m.owner == m.digest(s.Owner))
 }
 
 // load returns the images for each element of Images, or all selected images under the key "". findIDs returns the ids

@@ -70,9 +70,10 @@ func (r *Replicator) giveWay(ctx context.Context, c *Comparison) error {
 			delete(c.changes, "os_hidden")
 			return nil
 		}
-		// A build that is newer than all others was withdrawn, and must go at once.
+		// A build that is newer than all others, or has the tag of push, was withdrawn. It must go at once.
 		newest := slices.MaxFunc(successors, swap.Compare)
-		isReplaced := c.Source == nil || !isEarlier(newest, c.Source)
+		isMarked := swap.IsHidden(c.Source) && slices.Contains(swap.Tags(c.Source), swap.WithdrawnTag)
+		isReplaced := c.Source == nil || !isEarlier(newest, c.Source) && !isMarked
 		//mutate:false cmd/glimpse.TestOldBuildStaysUntilSuccessorIsComplete
 		if isReplaced && !slices.ContainsFunc(visible, isSuccessor) {
 			return fmt.Errorf("the copy keeps %s, because %w: %s", g, errNoSuccessor, newest.Text("id"))
