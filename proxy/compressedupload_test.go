@@ -200,7 +200,8 @@ func TestOnlyTheUploaderSeesProgress(t *testing.T) {
 	for _, n := range []*node{a, b} {
 		testkit.Eventually(t, func() (bool, string) {
 			r := n.get(memberToken, "/glimpse/v1/uploads/k")
-			return strings.TrimSpace(strings.ReplaceAll(string(r.body), " ", "")) == `{"node":"a","received":5000}`, string(r.body)
+			got := strings.TrimSpace(strings.ReplaceAll(string(r.body), " ", ""))
+			return got == `{"node":"a","received":5000}`, got
 		})
 		for token, key := range map[string]string{adminToken: "k", readerToken: "k", memberToken: "other"} {
 			if r := n.get(token, "/glimpse/v1/uploads/"+key+"?node=a"); r.code != 204 {

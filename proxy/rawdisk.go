@@ -273,7 +273,8 @@ func (b *blockBody) WriteTo(to io.Writer) (sent int64, err error) {
 		for _, block := range b.next {
 			n += len(block)
 		}
-		if err := write(slices.Concat([][]byte{fmt.Appendf(nil, "%x\r\n", n)}, b.next, [][]byte{[]byte("\r\n")})); err != nil {
+		chunked := slices.Concat([][]byte{fmt.Appendf(nil, "%x\r\n", n)}, b.next, [][]byte{[]byte("\r\n")})
+		if err := write(chunked); err != nil {
 			return sent, err
 		}
 		sent += int64(n)

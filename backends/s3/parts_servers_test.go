@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"testing"
 
-	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testkit"
 )
@@ -26,7 +25,7 @@ func TestPartsAreSentAtTheSameTime(t *testing.T) {
 	})
 	s := openStore(t, c)
 	data := backendtest.MakeData(2*MinPart + 1000)
-	w := createObject(t, t.Context(), s, "k", int64(len(data))).(backends.PartWriter)
+	w := createObject(t, t.Context(), s, "k", int64(len(data)))
 	one, two, three := w.StartPart(data[:MinPart]), w.StartPart(data[MinPart:2*MinPart]), w.StartPart(data[2*MinPart:])
 	for _, wait := range []func() error{three, two, one} {
 		testkit.Must(t, wait())

@@ -108,7 +108,8 @@ type job struct {
 func New(c Config) (*Service, error) {
 	s := &Service{
 		Settings: c.Settings, cache: c.Cache, geometry: c.Geometry, patience: cmp.Or(c.Patience, defaultPatience),
-		zeros: map[*codec]func() ([]byte, error){}, jobs: map[jobID]*job{}, costs: map[*codec]cost{}, downloads: c.Downloads, tally: c.Tally,
+		zeros: map[*codec]func() ([]byte, error){}, jobs: map[jobID]*job{}, costs: map[*codec]cost{},
+		downloads: c.Downloads, tally: c.Tally,
 		workers: make(chan *worker, min(max(1, runtime.GOMAXPROCS(0)-1), maxWorkers)), // one processor stays free for requests
 	}
 	var err error

@@ -23,7 +23,10 @@ const StoreAsProperty = "glimpse_store_as"
 const FileSizeHeader = "X-Glimpse-File-Size"
 
 // A download whose PurposeHeader is PurposeCopy only copies the image, so it does not show that anybody uses the image.
-const PurposeHeader, PurposeCopy = "X-Glimpse-Purpose", "copy"
+const (
+	PurposeHeader = "X-Glimpse-Purpose"
+	PurposeCopy   = "copy"
+)
 
 // UploadedFile describes the qcow2 file from which the data of an image was converted. Unknown fields are empty.
 type UploadedFile struct {

@@ -183,7 +183,8 @@ func (r replication) copyAllKinds(file string) {
 		t.Errorf("%s", out)
 	}
 	r.replicate(0, "copy")
-	if m := r.to.show(shared); m["name"] != renamed || m["local"] != "x" || fmt.Sprint(listUserTags(m)) != "[old "+renamed+"]" {
+	if m := r.to.show(shared); m["name"] != renamed || m["local"] != "x" ||
+		fmt.Sprint(listUserTags(m)) != "[old "+renamed+"]" {
 		t.Errorf("%v", m)
 	}
 

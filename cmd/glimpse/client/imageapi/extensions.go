@@ -25,8 +25,8 @@ func MayLackExtension(err error) bool {
 		status == http.StatusMethodNotAllowed || status == http.StatusExpectationFailed
 }
 
-// isDropped reports whether the server has closed the connection without an answer. The HTTP client then closes its end,
-// and may report a failed write of the body.
+// isDropped reports whether the server has closed the connection without an answer. The HTTP client then closes its
+// end, and may report a failed write of the body.
 func isDropped(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) ||
 		errors.Is(err, net.ErrClosed)

@@ -7,8 +7,8 @@
 // file. Then the package unpack identifies and unpacks the file. Downloads and unpacked disks are temporary files without a name.
 // A disk from a URL always passes the import plugins of the cloud, or the push warns (plugins.go).
 //
-// With Replaces, the image is a build of the package swap (build.go). It stays hidden until all checks have passed, and takes
-// the access of the build that it replaces (access.go).
+// With Replaces, the image is a build of the package swap (build.go). It stays hidden until all checks have
+// passed, and takes the access of the build that it replaces (access.go).
 //
 // Data travels as zstd, unless the link is fast or the file does not shrink (compress.go). Zeros always shrink, so the
 // push follows the progress of the node (window.go).

@@ -101,7 +101,8 @@ func TestUnchangedFileMakesNoSecondImage(t *testing.T) {
 		r.Expected, r.IfChanged, r.Attributes = hashOf(file), true, record{"name": "a", "owner": "mine"}
 		result, err := r.Do(t.Context())
 		testkit.Must(t, err)
-		if (result.Outcome == Unchanged) != c.existed || (result.ID == "old") != c.existed || (len(s.created) == 0) != c.existed {
+		if (result.Outcome == Unchanged) != c.existed || (result.ID == "old") != c.existed ||
+			(len(s.created) == 0) != c.existed {
 			t.Errorf("%s: %+v, %d new images", what, result, len(s.created))
 		}
 	}
