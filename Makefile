@@ -130,8 +130,10 @@ mutation-test: go ## disable one guard at a time; its test must fail. MUTATIONS=
 soak: go ## 30 minutes of mixed load and faults on one node, and 10 minutes with 20 busy nodes
 	@GLIMPSE_SOAK=30m go test -tags $(TAGS),servers,long ./cmd/tests/systest -run '^(TestSoak|TestOverloadedNodesAreNotMarkedDead)$$' -count=1 -v -timeout 60m
 
+# The longest package starts first.
 test-race: go ## the tests of make test in the packages with goroutines, under the race detector; needs a C compiler
-	@CGO_ENABLED=1 $(REPORT) -race -suite quick -tags $(TAGS) $(TESTS) $(addprefix -except=,$(SLOW_WITH_RACE)) $(CONCURRENT)
+	@CGO_ENABLED=1 $(REPORT) -race -suite quick -tags $(TAGS) $(TESTS) $(addprefix -except=,$(SLOW_WITH_RACE)) \
+		./cmd/glimpse $(CONCURRENT)
 
 race: go ## the tests of make test and make test-servers under the race detector; with TESTS as for test-long
 	@$(WITH_CEPH) CGO_ENABLED=1 $(REPORT) -race -tags $(TAGS),servers$${ceph:+,$$ceph} $(TESTS) ./cmd/tests/systest ./...
