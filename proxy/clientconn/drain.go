@@ -36,11 +36,15 @@ func (c *Set) addListeners(n int) {
 func (c *Set) Drain(ctx context.Context) (isEmpty bool, err error) {
 	c.stopAccepting()
 	err = c.awaitClosed(ctx, c.quietTime)
+	left, hasRequest := c.listOpen() // before the cut, which can end a request at once
 	c.cutRequests()
 	if err == nil {
 		return true, nil
 	}
-	if !c.abortAll() {
+	for _, conn := range left {
+		delivery.Abort(conn)
+	}
+	if !hasRequest {
 		err = nil
 	}
 	// The requests end soon, because their connections and contexts are closed.
@@ -88,16 +92,12 @@ func (c *Set) endIdle(idle time.Duration) (unused []net.Conn, left int) {
 	return unused, len(c.open) + c.listeners
 }
 
-// abortAll closes all connections at once, and reports whether one of them had a request.
-func (c *Set) abortAll() (hadRequest bool) {
-	var all []net.Conn
+// listOpen returns all connections, and reports whether one of them has a request.
+func (c *Set) listOpen() (all []net.Conn, hasRequest bool) {
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	for conn, s := range c.open {
-		all, hadRequest = append(all, conn), hadRequest || s.idleSince.IsZero()
+		all, hasRequest = append(all, conn), hasRequest || s.idleSince.IsZero()
 	}
-	c.mu.Unlock()
-	for _, conn := range all {
-		delivery.Abort(conn)
-	}
-	return hadRequest
+	return all, hasRequest
 }

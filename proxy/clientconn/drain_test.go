@@ -51,3 +51,16 @@ func TestDrainFailsOnlyIfItCutsRequest(t *testing.T) {
 		})
 	}
 }
+
+func TestDrainFailsIfRequestEndsWithItsContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		set := newTestSet()
+		conn, cut := addActive(set), set.cutRequests
+		set.cutRequests = func() { cut(); conn.Close(); synctest.Wait() }
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if isEmpty, err := set.Drain(ctx); !isEmpty || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("empty %v, %v", isEmpty, err)
+		}
+	})
+}
