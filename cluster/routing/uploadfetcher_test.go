@@ -19,6 +19,8 @@ import (
 )
 
 func (w *simulation) whoUploaded(context.Context, chunk.Object) (string, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	return w.uploader, nil
 }
 
@@ -37,6 +39,8 @@ func (w *simulation) upload(id string, keep func(index int) bool) (kept int64) {
 		kept += n
 	}
 	u.Publish(w.object())
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	w.uploader = id
 	return kept
 }
