@@ -20,6 +20,10 @@ type link struct {
 // linkPacket is the amount of data that a link forwards at once.
 const linkPacket = 16 << 10
 
+// shortQueue is the receive buffer of a link that is slower than 100 Mbit/s. The kernel's own buffer would acknowledge
+// several MiB at once, which no real link does. Senders that measure their link would then misjudge it.
+const shortQueue = 64 << 10
+
 // link starts a link to a server. The rate in bytes per second and the delay apply to each direction.
 func (l *workload) link(server string, rate float64, delay time.Duration) *link {
 	k := &link{}
@@ -31,9 +35,19 @@ func (l *workload) link(server string, rate float64, delay time.Duration) *link 
 			if fromServer {
 				on, count = &toClient, &k.received
 			}
+			isSlow := rate < 100e6/8
+			if isSlow {
+				if err := from.(*net.TCPConn).SetReadBuffer(shortQueue); err != nil {
+					return err
+				}
+			}
 			forwardPackets(to, from, linkPacket, func(n int) time.Time {
 				count.Add(int64(n))
-				return on.send(n, rate).Add(delay)
+				sent := on.send(n, rate)
+				if isSlow {
+					sleepUntil(sent.Add(-10 * time.Millisecond)) // the lead keeps the line busy
+				}
+				return sent.Add(delay)
 			})
 			return nil
 		})

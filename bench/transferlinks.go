@@ -84,6 +84,8 @@ func (l *workload) newSparseDisk() (file, meaning string) {
 func runTransferPush(l *workload) error {
 	disk, meaning := l.newSparseDisk()
 	l.describe("The commands push and replicate send " + meaning + " The peer is the output of `zstd -1`.")
+	l.explainMisses("A download begins without compression, so that a fast link loses nothing. The first chunk " +
+		"of 4 MiB therefore travels plain, once for each source node, whatever the size of the disk.")
 	peer := float64(len(l.run("zstd", "-1", "-c", disk))) / (1 << 20)
 	l.reportPeer("zstd -1", peer, "MiB")
 	from, to := l.startFarNode(officeRate, 0), l.startFarNode(officeRate, 0)
@@ -115,6 +117,8 @@ func runTransferPull(l *workload) error {
 	l.describe(fmt.Sprintf("A client writes the disk of a compressed qcow2 image to a file, over loopback. The disk "+
 		"has %d MiB, of which a sixth is data. The node has just started. The results are the CPU times of the "+
 		"client and the node together.", l.size>>20))
+	l.explainMisses("The node and the client each hash every block, and the peer checks nothing. In a profile, a " +
+		"quarter of the node's time goes to the new memory of its cache, from which other clients get decoded blocks.")
 	disk, dir, g := l.newRawDisk(l.size), l.TempDir(), l.startNode("")
 	file, out := filepath.Join(dir, "disk.qcow2"), filepath.Join(dir, "out")
 	l.run("qemu-img", "convert", "-c", "-f", "raw", "-O", "qcow2", disk, file)

@@ -103,6 +103,8 @@ func runTransferSwift(l *workload) error {
 	l.size /= 2
 	l.describe(fmt.Sprintf("A client uploads %d MiB through a new node to a Swift that %v. The control writes the "+
 		"same data with %d requests at once.", l.size>>20, slowRequests, controlRequests))
+	l.explainMisses("The node sends its 11 segments in two turns, because it widens an upload only after it has " +
+		"measured the store. Further requests mark the upload and check the name, and the control sends none of these.")
 	s, file := l.startSlowSwift(slowRequests), l.newImageFile(l.size)
 	writes, _ := s.measureControl(file)
 	peer, g := float64(l.size)/1e6/writes, s.newStoreNode()
