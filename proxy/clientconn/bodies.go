@@ -20,6 +20,7 @@ type Bodies struct {
 	limits   PauseLimits
 	pipes    pipePool
 	received atomic.Int64
+	writers  atomic.Int64 // before their Stop
 
 	mu struct {
 		sync.Mutex

@@ -5,7 +5,8 @@
 //     and discards the rest of a refused body (linger.go).
 //   - Bodies makes a Reader for each upload and a Writer for each download. Both measure their client with a Progress.
 //     Without TLS, a Writer lets the kernel send pages of the memory without a copy (pages.go). A Pacer
-//     keeps the Writer within the send rate of the node.
+//     keeps the Writer within the send rate of the node. The more Writers run, the fewer bytes of a new one may wait in
+//     the kernel (unsent.go).
 //
 // Package delivery takes over when a connection is closed.
 //

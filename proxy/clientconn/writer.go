@@ -51,11 +51,15 @@ func (t *Bodies) NewWriter(conn net.Conn, project string, m *meter.Meter, p *Pac
 	w := &Writer{conn: conn, batch: delivery.NewBatch(conn), pipes: &t.pipes, pacer: p}
 	w.progress = t.NewProgress(project, m, w.interrupt)
 	w.tcp, _ = conn.(tcpConn)
+	delivery.LimitUnsent(conn, unsentLimit(t.writers.Add(1)-1))
 	return w
 }
 
-// Stop releases the resources. The owner calls it after the last write.
-func (w *Writer) Stop() { w.progress.Stop() }
+// Stop releases the resources. The owner calls it once, after the last write.
+func (w *Writer) Stop() {
+	w.progress.Stop()
+	w.progress.bodies.writers.Add(-1)
+}
 
 // IsPaused reports whether the client reads less than the minimum rate.
 func (w *Writer) IsPaused() bool { return w.progress.paused.Load() }

@@ -12,14 +12,15 @@ import (
 // Track returns a listener with the connections of ln, which the Tracker keeps after their Close. The connections have
 // all methods of net.TCPConn. withTLS says that they will carry TLS.
 func (t *Tracker) Track(ln net.Listener, withTLS bool) net.Listener {
-	return &listener{Listener: ln, tracker: t, withTLS: withTLS}
+	return &listener{Listener: ln, tracker: t, withTLS: withTLS, maxUnsent: readMaxUnsent()}
 }
 
 type listener struct {
 	net.Listener
-	tracker *Tracker
-	withTLS bool
-	closed  atomic.Bool
+	tracker   *Tracker
+	withTLS   bool
+	maxUnsent int // of the machine
+	closed    atomic.Bool
 }
 
 func (l *listener) Close() error {
@@ -34,7 +35,9 @@ func (l *listener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if tcp, ok := c.(*net.TCPConn); ok {
 		l.tracker.open.Add(1)
-		return &conn{TCPConn: tcp, listener: l, flow: l.tracker.addFlow(tcp)}, nil
+		tracked := &conn{TCPConn: tcp, listener: l, flow: l.tracker.addFlow(tcp)}
+		tracked.maxUnsent.Store(int64(l.maxUnsent))
+		return tracked, nil
 	}
 	return c, err
 }
@@ -44,6 +47,7 @@ type conn struct {
 	listener  *listener
 	flow      *flow
 	lastWrite atomic.Int64          // bytes
+	maxUnsent atomic.Int64          // see LimitUnsent
 	watch     atomic.Pointer[watch] // the latest one
 	closed    atomic.Bool
 	held      heldRecords

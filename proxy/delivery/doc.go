@@ -10,6 +10,7 @@
 // Watch tells whether the first bytes of a response reach the client (watch.go). The listeners can stop before the limit of
 // open files, so that the process can still serve the accepted clients (openfiles.go). Tracker.Traffic tells what the
 // network delivers (traffic.go). A Batch sends many TLS records with one system call (records.go).
+// LimitUnsent bounds the memory that a slow client takes in the kernel (unsent.go).
 //
 // Guarantees:
 //   - Close does not wait for the client, and the client sees the end of the stream as after an ordinary close.

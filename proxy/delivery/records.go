@@ -4,11 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
-	"math"
 	"net"
-	"os"
-	"strconv"
-	"strings"
 	"sync"
 	"unsafe"
 
@@ -33,8 +29,6 @@ var errRecordsDropped = errors.New("an earlier write has failed")
 type Batch struct {
 	secure *tls.Conn
 	socket *conn
-
-	maxUnsent int // see readMaxUnsent; 0 until Fill needs the value
 
 	buffer           *[batchBufferBytes]byte // nil while the batch is empty
 	content, counted int                     // bytes before the encryption: all, and those that Send has returned
@@ -107,11 +101,8 @@ func (b *Batch) fillThrough(w io.Writer, p []byte) error {
 	if len(p) <= RecordBytes {
 		return nil
 	}
-	if b.maxUnsent == 0 {
-		b.maxUnsent = readMaxUnsent()
-	}
 	room := 0
-	Control(b.socket, func(fd int) { room = sendRoom(fd, b.maxUnsent) })
+	Control(b.socket, func(fd int) { room = sendRoom(fd, int(b.socket.maxUnsent.Load())) })
 	if room < 2*RecordBytes {
 		return nil
 	}
@@ -185,21 +176,6 @@ func (w batchWriter) Write(p []byte) (n int, err error) {
 		n += k
 	}
 	return n, err
-}
-
-// maxUnsentFile is a variable for tests.
-var maxUnsentFile = "/proc/sys/net/ipv4/tcp_notsent_lowat"
-
-const noUnsentLimit = math.MaxInt32
-
-// readMaxUnsent returns the number of unsent bytes at which a socket takes no more, even if its send buffer has room.
-func readMaxUnsent() int {
-	text, _ := os.ReadFile(maxUnsentFile) // without the file, the kernel's default is the best guess
-	n, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 32)
-	if err != nil || n <= 0 {
-		return noUnsentLimit // the default is 2^32-1
-	}
-	return int(n)
 }
 
 // sendRoom returns the bytes that a socket takes without a wait, or 0 if the kernel does not tell.

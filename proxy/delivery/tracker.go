@@ -27,6 +27,8 @@ type Config struct {
 	// MakeRoom ends some idle connections, and returns false if none is idle. With MakeRoom, the listeners accept only
 	// as many connections as FileLimit allows.
 	MakeRoom func() bool
+	// MinUnsent raises lower limits of LimitUnsent. A low limit saves memory, but needs more writes.
+	MinUnsent int
 }
 
 // Tracker keeps the sockets of closed connections. Its owner must call Wait.

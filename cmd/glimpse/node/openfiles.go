@@ -6,6 +6,7 @@ import (
 
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/internal/listen"
+	"glimpse/cmd/glimpse/internal/memlimit"
 	"glimpse/proxy/delivery"
 	"glimpse/registry/pause"
 
@@ -20,6 +21,7 @@ func (n *Node) trackClients() *delivery.Tracker {
 	limits := n.config.Limits
 	clients := delivery.New(delivery.Config{
 		MaxPause: limits.PauseTimeout, MaxKept: limits.MaxPaused, MakeRoom: func() bool { return n.proxy.MakeRoom() },
+		MinUnsent: memlimit.MinUnsent(),
 	})
 	n.inBackground(func(ctx context.Context) {
 		warnings := rate.Sometimes{Interval: listen.WarningPeriod}

@@ -28,13 +28,38 @@ func TestLimitsOfOwnCgroupAndItsParentsAreSeen(t *testing.T) {
 		"outside the namespace": {map[string]string{own: "0::/../a\n", v2 + "a/memory.max": "1\n"}, math.MaxInt64},
 		"no cgroups":            {nil, math.MaxInt64},
 	} {
-		root := t.TempDir()
-		for file, text := range c.files {
-			testkit.Must(t, os.MkdirAll(filepath.Dir(filepath.Join(root, file)), 0o755))
-			testkit.Must(t, os.WriteFile(filepath.Join(root, file), []byte(text), 0o600))
-		}
-		if got := cgroupLimit(root); got != c.want {
+		if got := cgroupLimit(rootWith(t, c.files)); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func rootWith(t *testing.T, files map[string]string) string {
+	t.Helper()
+	root := t.TempDir() + "/"
+	for file, text := range files {
+		testkit.Must(t, os.MkdirAll(filepath.Dir(root+file), 0o755))
+		testkit.Must(t, os.WriteFile(root+file, []byte(text), 0o600))
+	}
+	return root
+}
+
+func TestOnlyMemoryLimitAllowsSmallSendBuffers(t *testing.T) {
+	for _, c := range []struct {
+		file, limit string
+		want        int
+	}{
+		{"memory.max", "1000000", 0},                 // a container
+		{"glimpse.service/memory.max", "1000000", 0}, // MemoryMax=
+		{"glimpse.service/memory.max", "max", 1 << 20},
+		{"memory/memory.limit_in_bytes", "9223372036854771712", 1 << 20},
+	} {
+		root := rootWith(t, map[string]string{
+			"proc/meminfo": "MemTotal: 4000 kB\n", "proc/self/cgroup": "0::/glimpse.service\n",
+			"sys/fs/cgroup/" + c.file: c.limit,
+		})
+		if got := minUnsent(root); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
 		}
 	}
 }

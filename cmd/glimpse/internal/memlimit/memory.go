@@ -90,10 +90,33 @@ func HeapLimit(slabs config.Bytes) (int64, error) {
 
 // memoryLimit returns the memory of the machine or the limit of its container. Tests use a root other than "/".
 func memoryLimit(root string) (int64, bool) {
+	least := min(containerLimit(root), machineMemory(root))
+	return least, least != math.MaxInt64
+}
+
+// MinUnsent returns the unsent bytes that the socket of each download may have at least. Under a memory limit, it is 0:
+// the limit includes these bytes. Without one, CPU time matters more, and 256 KiB need up to twice as much of it.
+func MinUnsent() int { return minUnsent("/") }
+
+func minUnsent(root string) int {
+	if min(containerLimit(root), cgroupLimit(root)) < machineMemory(root) {
+		return 0
+	}
+	return 1 << 20
+}
+
+// containerLimit returns the limit of the topmost cgroup that the process sees, or math.MaxInt64.
+func containerLimit(root string) int64 {
 	least := int64(math.MaxInt64)
 	for _, v := range cgroupVersions {
 		least = min(least, v.readLimit(root, "/"))
 	}
+	return least
+}
+
+// machineMemory returns math.MaxInt64 if the kernel does not tell.
+func machineMemory(root string) int64 {
+	least := int64(math.MaxInt64)
 	if b, err := os.ReadFile(root + "proc/meminfo"); err == nil {
 		for line := range strings.Lines(string(b)) {
 			f := strings.Fields(line)
@@ -105,5 +128,5 @@ func memoryLimit(root string) (int64, bool) {
 			}
 		}
 	}
-	return least, least != math.MaxInt64
+	return least
 }
