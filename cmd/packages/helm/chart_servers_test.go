@@ -55,9 +55,10 @@ func writeJSON(t *testing.T, value any) (file string) {
 }
 
 // render returns the objects of a release in the namespace openstack, by kind and name.
-func render(t *testing.T, release string, values object) map[string]object {
+func render(t *testing.T, release string, values object, options ...string) map[string]object {
 	t.Helper()
-	text := testenv.Run(t, nil, testenv.Helm(t), "template", release, "glimpse", "--namespace", "openstack", "--values", writeJSON(t, values))
+	args := []string{"template", release, "glimpse", "--namespace", "openstack", "--values", writeJSON(t, values)}
+	text := testenv.Run(t, nil, testenv.Helm(t), append(args, options...)...)
 	all := map[string]object{}
 	for d := yaml.NewDecoder(strings.NewReader(text)); ; {
 		var o object

@@ -6,9 +6,11 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net/http"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
@@ -18,7 +20,13 @@ import (
 func TestChartOnKubernetes(t *testing.T) {
 	k := testenv.StartKubernetes(t)
 	k.AddImage(t, testenv.StaticBinary(t), "new")
-	k.AddVolumes(t, 4, "ReadWriteOnce")
+	k.AddVolumes(t, 5, "ReadWriteOnce")
+	t.Run("Kubernetes", func(t *testing.T) { testReleases(t, k) })
+	t.Run("OpenShift", func(t *testing.T) { testAssignedIDs(t, k) })
+}
+
+func testReleases(t *testing.T, k *testenv.Kubernetes) {
+	t.Helper()
 	t.Run("single node", func(t *testing.T) {
 		t.Parallel()
 		r := newRelease(t, k, "single", "--values glimpse/examples/single-node.yaml")
@@ -35,12 +43,18 @@ func TestChartOnKubernetes(t *testing.T) {
 		r := newRelease(t, k, "tls", "--values glimpse/examples/single-node.yaml")
 		cert, key := testenv.Certificate(t)
 		r.kubectl("create secret tls glance-tls-api --cert " + cert + " --key " + key)
-		r.kubectl("create service clusterip glance-api --tcp=9292:443")
+		upgradeGlance := installServiceOfGlance(r)
 		r.helm("install glimpse glimpse --set image.tag=new,persistence.enabled=false,tls.secret=glance-tls-api")
 		r.awaitNodes(1)
 		r.kubectl("set selector service/glance-api glimpse-release=glimpse")
 		r.client.Transport.(*http.Transport).TLSClientConfig = &tls.Config{InsecureSkipVerify: true}
 		r.get("https://" + r.kubectl("get service glance-api -o jsonpath={.spec.clusterIP}") + ":9292/v2/images")
+
+		if err := upgradeGlance(); !strings.Contains(fmt.Sprint(err), "conflict") {
+			t.Errorf("the manual announces a conflict: %v", err)
+		}
+		r.kubectl("set selector service/glance-api release_group=glance,application=glance,component=api")
+		testkit.Must(t, upgradeGlance())
 	})
 	t.Run("one pod without a volume", func(t *testing.T) {
 		t.Parallel()
@@ -55,6 +69,7 @@ func TestChartOnKubernetes(t *testing.T) {
 		r.helm("upgrade glimpse glimpse --set image.tag=new,replicaCount=2")
 		r.awaitNodes(2)
 		r.checkDownload(image)
+		changeGossipKey(r)
 
 		r.helm("upgrade glimpse glimpse --set image.tag=new,replicaCount=3")
 		r.awaitNodes(3)
@@ -68,7 +83,117 @@ func TestChartOnKubernetes(t *testing.T) {
 		r.awaitNodes(2)
 		r.checkDownload(image)
 		r.awaitCommand("top --check")
+
+		upgradeWhilePodIsDown(r)
+		scaleDownToOnePod(r)
+		r.checkDownload(image)
 	})
+}
+
+// installServiceOfGlance installs a release with the Service of OpenStack-Helm.
+func installServiceOfGlance(r release) (upgrade func() error) {
+	chart := r.t.TempDir()
+	testkit.Must(r.t, os.CopyFS(chart, fstest.MapFS{
+		"Chart.yaml": {Data: []byte("{apiVersion: v2, name: glance, version: 1.0.0}")},
+		"templates/service.yaml": {Data: []byte("apiVersion: v1\nkind: Service\nmetadata: {name: glance-api}\n" +
+			"spec: {ports: [{port: 9292, targetPort: 443}], " +
+			"selector: {release_group: glance, application: glance, component: api}}")},
+	}))
+	r.values = ""
+	r.helm("install glance " + chart)
+	return func() error { _, err := r.tryHelm("upgrade glance " + chart); return err }
+}
+
+// changeGossipKey follows the manual. Helm must then neither refuse an upgrade nor restore the old key.
+func changeGossipKey(r release) {
+	const keys = `get secret glimpse-cluster -o 'jsonpath={.data.gossip\.keys}'`
+	old := r.kubectl(keys)
+	r.Shell(r.t, `kubectl() { command kubectl --namespace `+r.namespace+` "$@"; }`+"\n"+
+		testenv.DocBlocks(r.t, "console")["chartkey"])
+	changed := r.kubectl(keys)
+	r.helm("upgrade glimpse glimpse --set image.tag=new,replicaCount=2")
+	if now := r.kubectl(keys); now == old || now != changed {
+		r.t.Errorf("the keys were %s, then %s, and are now %s", old, changed, now)
+	}
+	r.awaitNodes(2)
+}
+
+// upgradeWhilePodIsDown gives the first of two pods a program that never becomes ready.
+func upgradeWhilePodIsDown(r release) {
+	const upgrade = "upgrade glimpse glimpse --set image.tag=new,"
+	r.kubectl("set image pod/glimpse-0 glimpse=glimpse:pause")
+	r.kubectl("wait --for=condition=Ready=false pod/glimpse-0 --timeout=9m")
+	pods := r.podIDs()
+	for _, change := range []string{"replicaCount=2,config.log.level=debug", "replicaCount=1"} {
+		_, err := r.tryHelm(upgrade + change)
+		if !strings.Contains(fmt.Sprint(err), "would stop glimpse-1, and no other pod is ready (glimpse-0)") {
+			r.t.Fatalf("%s: %v", change, err)
+		}
+		r.helm(upgrade + change + ",allowOutage=true --dry-run=server")
+	}
+	r.helm(upgrade + "replicaCount=3,config.log.level=debug --dry-run=server")
+	r.helm(upgrade + "replicaCount=2") // changes no pod
+	if now := r.podIDs(); now != pods {
+		r.t.Errorf("the pods %s have become %s", pods, now)
+	}
+	r.kubectl("delete pod glimpse-0")
+	r.awaitNodes(2)
+}
+
+// scaleDownToOnePod has a release whose values don't show the kind of its database.
+func scaleDownToOnePod(r release) {
+	first, _, _ := strings.Cut(r.podIDs(), " ")
+	for range 2 {
+		r.helm("upgrade glimpse glimpse --set image.tag=new,replicaCount=1")
+		r.kubectl("wait --for=delete pod/glimpse-1 --timeout=9m")
+		r.awaitNodes(1)
+		if now := r.podIDs(); now != first+" " {
+			r.t.Errorf("the pod %s has become %s", first, now)
+		}
+	}
+	r.awaitCommand("cluster forget glimpse-1")
+	r.awaitCommand("top --check")
+}
+
+// testAssignedIDs adds an API of OpenShift to the cluster, and sets the ids as the admission of OpenShift does.
+func testAssignedIDs(t *testing.T, k *testenv.Kubernetes) {
+	t.Helper()
+	const (
+		values = "--values glimpse/examples/single-node.yaml --set image.tag=new"
+		ids    = "get statefulset glimpse -o 'jsonpath={..runAsUser} {..runAsGroup} {..fsGroup}'"
+	)
+	former := newRelease(t, k, "permitted", values+",replicaCount=0")
+	former.helm("install glimpse " + lastChart(t))
+	k.Create(t, `{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition,
+		metadata: {name: securitycontextconstraints.security.openshift.io},
+		spec: {group: security.openshift.io, scope: Cluster,
+		names: {plural: securitycontextconstraints, kind: SecurityContextConstraints},
+		versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]}}`)
+	former.await(func() error { _, err := former.tryKubectl("get securitycontextconstraints"); return err })
+	former.helm("upgrade glimpse glimpse")
+	if got := former.kubectl(ids); got != "42415 42415 42415" {
+		t.Errorf("after the upgrade, the ids are %q", got)
+	}
+
+	r := newRelease(t, k, "assigned", values+",replicaCount=0")
+	r.helm("install glimpse glimpse")
+	if got := r.kubectl(ids); got != "  " {
+		t.Errorf("a new release has the ids %q", got)
+	}
+	r.kubectl(`patch statefulset glimpse -p '{"spec": {"replicas": 1, "template": {"spec":
+		{"securityContext": {"runAsUser": 60000, "runAsGroup": 0, "fsGroup": 60000}}}}}'`)
+	r.awaitNodes(1)
+	r.checkDownload(r.upload())
+	checkPortForward(r)
+	r.awaitCommand("top --check")
+}
+
+// lastChart returns the folder of the chart of the last release.
+func lastChart(t *testing.T) string {
+	t.Helper()
+	dir, last := t.TempDir(), testenv.BuildRelease(t, testenv.LastRelease(t))
+	testenv.RunShell(t, "../../..", "git archive "+last.Commit+" cmd/packages | tar -xC "+dir)
+	return dir + "/cmd/packages/helm/glimpse"
 }
 
 // checkPortForward opens the status, which serves only certain accounts, through a connection of the container runtime.
@@ -134,9 +259,7 @@ func enlargeVolumes(r release) {
 // Glance has a store in a temporary folder beside the real one.
 func installLastRelease(t *testing.T, k *testenv.Kubernetes) release {
 	t.Helper()
-	last, dir := testenv.BuildRelease(t, testenv.LastRelease(t)), t.TempDir()
-	k.AddImage(t, last.Binary, "released")
-	testenv.RunShell(t, "../../..", "git archive "+last.Commit+" cmd/packages | tar -xC "+dir)
+	k.AddImage(t, testenv.BuildRelease(t, testenv.LastRelease(t)).Binary, "released")
 	values := readValues(t, "examples/openstack-helm.yaml", `
 envSecret: glimpse-env
 config: {auth: {mode: none, force: true}, cache: {memory: {size: 128MiB}}}
@@ -161,7 +284,7 @@ default_backend = main
 filesystem_store_datadir = /var/lib/glance/images
 [main]
 filesystem_store_datadir = /srv/main'`)
-	r.helm("install glimpse " + dir + "/cmd/packages/helm/glimpse --set image.tag=released,replicaCount=2")
+	r.helm("install glimpse " + lastChart(t) + " --set image.tag=released,replicaCount=2")
 	r.awaitNodes(2)
 	return r
 }

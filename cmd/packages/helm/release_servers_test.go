@@ -103,6 +103,12 @@ func (r release) awaitNodes(n int) {
 	})
 }
 
+// podIDs returns the names of the pods that don't terminate, with ids that change at each restart.
+func (r release) podIDs() string {
+	return r.kubectl(`get pods -o go-template='{{range .items}}{{with .metadata}}` +
+		`{{if not .deletionTimestamp}}{{.name}}={{.uid}} {{end}}{{end}}{{end}}'`)
+}
+
 func (r release) podAddress(i int) string {
 	return r.kubectl(fmt.Sprintf("get pod glimpse-%d -o jsonpath={.status.podIP}", i))
 }

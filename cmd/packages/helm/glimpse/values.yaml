@@ -2,6 +2,7 @@
 # complete files.
 
 replicaCount: 3                 # several nodes form a cluster, and need MySQL or MariaDB
+allowOutage: false              # true: helm upgrade may stop the last ready pod while another pod is down
 
 image:
   repository: glimpse
@@ -49,8 +50,9 @@ resources:                      # of the node, and of the init containers that r
 pod:                            # fields of the pods, such as nodeSelector, tolerations, affinity and imagePullSecrets
   terminationGracePeriodSeconds: 1860   # more than limits.shutdown_delay and limits.shutdown_grace together
   automountServiceAccountToken: false
+  # runAsUser, runAsGroup and fsGroup are 42415 unless you set them. OpenShift chooses them for a new release.
   # With fsGroupChangePolicy: OnRootMismatch, a very large cache starts faster, but runAsUser can't change.
-  securityContext: {runAsNonRoot: true, runAsUser: 42415, runAsGroup: 42415, fsGroup: 42415, seccompProfile: {type: RuntimeDefault}}
+  securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
 
 extraVolumes: []
 extraVolumeMounts: []

@@ -27,6 +27,11 @@ labels: {glimpse-release: {{ .Release.Name }}}
 {{/* The fields of the pods. Only a sysctl lets a user without capabilities listen on a port below 1024. */}}
 {{- define "glimpse.pod" -}}
 {{- $pod := deepCopy .Values.pod -}}
+{{- with $security := $pod.securityContext -}}
+{{- range $key, $id := include "glimpse.defaultIDs" $ | fromJson -}}
+{{- if not (hasKey $security $key) }}{{ $_ := set $security $key $id }}{{ end -}}
+{{- end -}}
+{{- end -}}
 {{- $port := include "glimpse.tlsPort" . | int -}}
 {{- $name := "net.ipv4.ip_unprivileged_port_start" -}}
 {{- $sysctls := dig "securityContext" "sysctls" list $pod -}}
@@ -55,8 +60,13 @@ log: {format: json}
 {{- with include "glimpse.temporaryFolders" . | fromJsonArray }}
 temporary_folders: {{ toJson . }}
 {{- end }}
-cache: {disk: {size: {{ .Values.persistence.size }}B}}
-{{- if gt (int .Values.replicaCount) 1 }}
+cache:
+  disk:
+    size: {{ .Values.persistence.size }}B
+    {{- if include "glimpse.cachesOnMachineDisk" . }}
+    min_free: 20% # the kubelet evicts pods when less than 15% of the disk with the container images is free
+    {{- end }}
+{{- if include "glimpse.isCluster" . }}
 cluster:
   label: {{ .Release.Name }}.{{ .Release.Namespace }}
   keyring_file: /run/secrets/gossip/gossip.keys
@@ -97,7 +107,7 @@ envFrom: [{secretRef: {name: {{ .Values.envSecret }}}}]
 - {name: glance-sources, mountPath: /etc/glance.conf.d}
 {{- end }}
 {{- end }}
-{{- if gt (int .Values.replicaCount) 1 }}
+{{- if include "glimpse.isCluster" . }}
 - {name: gossip, mountPath: /run/secrets/gossip}
 {{- end }}
 {{- if (.Values.tls).secret }}

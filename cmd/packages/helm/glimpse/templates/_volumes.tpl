@@ -48,3 +48,16 @@ objects, such as the Secret with the size of the disk cache.
 {{- if contains "\"/tmp" (toJson .Values.config.stores) }}{{ $folders = append $folders "/tmp" }}{{ end -}}
 {{- toJson $folders -}}
 {{- end -}}
+
+{{/* Not empty if the data folder or the disk cache is in an emptyDir, which shares the disk of the machine. */}}
+{{- define "glimpse.cachesOnMachineDisk" -}}
+{{- $volumes := list "tmp" }}{{ $folders := list "/tmp" -}}
+{{- range .Values.extraVolumes }}{{ if hasKey . "emptyDir" }}{{ $volumes = append $volumes .name }}{{ end }}{{ end -}}
+{{- range .Values.extraVolumeMounts -}}
+{{- if has .name $volumes }}{{ $folders = append $folders .mountPath }}{{ end -}}
+{{- end -}}
+{{- $cache := ((.Values.config.cache).disk).path | default "cache" -}}
+{{- if not (isAbs $cache) }}{{ $cache = printf "/var/lib/glimpse/%s" $cache }}{{ end -}}
+{{- if not .Values.persistence.enabled }}true{{ end -}}
+{{- range $folders }}{{ if hasPrefix (printf "%s/" (clean .)) (printf "%s/" (clean $cache)) }}true{{ end }}{{ end -}}
+{{- end -}}

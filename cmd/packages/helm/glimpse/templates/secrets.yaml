@@ -6,7 +6,7 @@ stringData:
   glimpse.yaml: |
     {{- include "glimpse.config" . | nindent 4 }}
 {{- end }}
-{{- if and (gt (int .Values.replicaCount) 1) (not .Values.clusterSecret) }}
+{{- if and (include "glimpse.isCluster" .) (not .Values.clusterSecret) }}
 {{- $name := printf "%s-cluster" .Release.Name }}
 {{- $data := (lookup "v1" "Secret" .Release.Namespace $name).data }}
 {{- if not $data }}

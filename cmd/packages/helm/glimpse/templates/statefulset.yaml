@@ -1,9 +1,10 @@
 {{- include "glimpse.checkVolumes" . }}
-{{- $clustered := gt (int .Values.replicaCount) 1 }}
-{{- $clusterSecret := .Values.clusterSecret | default (printf "%s-cluster" .Release.Name) }}
+{{- include "glimpse.checkReadyPods" . }}
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {{- include "glimpse.metadata" . | nindent 2 }}
+metadata:
+  {{- include "glimpse.metadata" . | nindent 2 }}
+  annotations: {checksum/pods: "{{ include "glimpse.podTemplate" . | sha256sum }}"}
 spec:
   serviceName: {{ .Release.Name }}
   replicas: {{ .Values.replicaCount }}
@@ -19,7 +20,11 @@ spec:
         {{- end }}
         resources: {requests: {storage: {{ .Values.persistence.size }}}}
   {{- end }}
-  template:
+  template: {{- include "glimpse.podTemplate" . }}
+
+{{- define "glimpse.podTemplate" }}
+    {{- $clustered := include "glimpse.isCluster" . }}
+    {{- $clusterSecret := .Values.clusterSecret | default (printf "%s-cluster" .Release.Name) }}
     metadata:
       labels: {glimpse-release: {{ .Release.Name }}}
       annotations: {checksum/config: "{{ include "glimpse.config" . | sha256sum }}"}
@@ -103,3 +108,4 @@ spec:
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+{{- end }}
