@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"glimpse/registry/image"
 	"glimpse/registry/pause"
 )
 
@@ -28,11 +29,16 @@ func IsReadOnly(err error) bool {
 // maxOutagePause is the longest time between two calls of fn in OutlastOutage.
 const maxOutagePause = time.Second
 
-// OutlastOutage repeats fn until the database answers or ctx ends. It returns the last result.
+// OutlastOutage repeats fn until the database answers or ctx ends. It returns the last result. A deadline of ctx
+// that ends a call counts as an outage too, so that a caller with more time can continue to wait.
 func OutlastOutage(ctx context.Context, fn func() error) error {
 	for wait := 10 * time.Millisecond; ; wait = min(2*wait, maxOutagePause) {
 		err := fn()
-		if _, ok := errors.AsType[*DatabaseOutage](err); !ok || pause.For(ctx, wait) != nil {
+		_, isOutage := errors.AsType[*DatabaseOutage](err)
+		if !isOutage && errors.Is(err, context.DeadlineExceeded) && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			return image.Wrap(image.Unavailable, &DatabaseOutage{Err: err}, "The image registry did not answer in time.")
+		}
+		if !isOutage || pause.For(ctx, wait) != nil {
 			return err
 		}
 	}

@@ -2,6 +2,8 @@ package registry_test
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
@@ -83,6 +85,23 @@ func TestReaperLogsRemovedUploads(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		if _, err := r.RunOnce(t.Context()); err != nil || strings.Count(log.String(), "\n") != 1 || !strings.Contains(log.String(), "removed an unfinished upload") {
 			t.Errorf("%v: %s", err, &log)
+		}
+	})
+}
+
+// An import has no limit for its wait, but each step of its upload has one.
+func TestSilenceUntilDeadlineIsAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, isCancelled := range []bool{false, true} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			if isCancelled {
+				cancel()
+			}
+			err := registry.OutlastOutage(ctx, func() error { <-ctx.Done(); return ctx.Err() })
+			cancel()
+			if _, isOutage := errors.AsType[*registry.DatabaseOutage](err); isOutage == isCancelled {
+				t.Errorf("cancelled %v: %#v", isCancelled, err)
+			}
 		}
 	})
 }

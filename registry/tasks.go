@@ -86,6 +86,23 @@ type TaskRun struct {
 	Preempted *Task
 }
 
+// TaskLease names one run of a task.
+type TaskLease struct{ Task, Lease string }
+
+type taskLeaseKey struct{}
+
+// WithTaskLease returns a context for one run of a task. After another node has claimed the task, the registry answers
+// Gone when this run begins an upload or completes an import. So a late run can't replace the upload of its successor.
+func WithTaskLease(ctx context.Context, l TaskLease) context.Context {
+	return context.WithValue(ctx, taskLeaseKey{}, l)
+}
+
+// TaskLeaseOf returns the lease in a context, or an empty one.
+func TaskLeaseOf(ctx context.Context) TaskLease {
+	l, _ := ctx.Value(taskLeaseKey{}).(TaskLease)
+	return l
+}
+
 // Tasks stores the tasks. Leases use the clock of the database.
 type Tasks interface {
 	// Task returns one task, or NotFound.

@@ -20,7 +20,9 @@
 //     A row is no proof of that: a task first asks the stores for the objects that it has not written itself.
 //   - If a node fails, another node claims the task when the lease has expired, and continues after the last complete step. A
 //     task that needs the token of its user fails, because tokens are never stored.
-//   - While the database does not answer, the node tries again, until another node has claimed the task.
+//   - While the database does not answer, the node tries again, until another node has claimed the task. An upload that
+//     has expired meanwhile begins again.
+//   - A run that has lost its lease begins no upload, completes no import, and fails no store.
 //   - Copies have their own slots. Projects take turns, whether their work waits in the registry or on a node.
 //   - An outage between zones delays a job for at most Config.Patience, and counts as no attempt.
 //   - If an import fails, the image is queued again without locations, and the message of the task says why. The same

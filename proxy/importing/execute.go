@@ -145,6 +145,9 @@ func (s *Service) copyAsDisk(ctx context.Context, j *job, stores []string) error
 	if _, isOutage := errors.AsType[*registry.DatabaseOutage](obstacle); obstacle == nil || isOutage || ctx.Err() != nil {
 		return obstacle
 	}
+	if s.isUploadOver(obstacle, stores...) {
+		return errUploadOver
+	}
 	if s.isSiteAway(j, m, stores, obstacle) { // Ceph could not clone the file
 		return s.waitForSite(ctx, j)
 	}
@@ -209,6 +212,9 @@ func (s *Service) tryStore(ctx context.Context, j *job, p parameters, store stri
 	if ctx.Err() != nil || errors.As(err, new(*registry.DatabaseOutage)) {
 		return nil, err
 	}
+	if s.isUploadOver(err, store) {
+		return nil, errUploadOver
+	}
 	if s.isSiteAway(j, m, []string{store}, err) {
 		return errSiteAway, nil
 	}
@@ -220,6 +226,15 @@ func (s *Service) tryStore(ctx context.Context, j *job, p parameters, store stri
 	}
 	s.cfg.Log.Warn("a store could not get an image: the import continues without it", "image", j.ImageID, "store", store, "error", err)
 	return err, nil
+}
+
+// isUploadOver reports whether the registry has ended or refused an upload. Only a read-only store answers Gone too.
+func (s *Service) isUploadOver(err error, stores ...string) bool {
+	return image.KindOf(err) == image.Gone && !errors.Is(err, errTakenOver) &&
+		!slices.ContainsFunc(stores, func(id string) bool {
+			st := s.cfg.Operations.Stores().ByID(id)
+			return st != nil && st.ReadOnly
+		})
 }
 
 // loadImage returns the current record. The error is Gone if the image is deleted, or if another import has taken it over. Only
@@ -285,6 +300,10 @@ func (s *Service) noteFailure(ctx context.Context, j *job, store string, cause e
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTime)
 	defer cancel()
 	_, _, err := s.cfg.Registry.UpdateImports(ctx, j.ImageID, func(x *registry.Imports) error {
+		//mutate:false TestRunWithoutLeaseLeavesImportToItsSuccessor
+		if err := j.checkLease(x); err != nil {
+			return err
+		}
 		if x.Image != nil && x.Task(x.Image.Properties[lockProperty]) != nil {
 			failStore(x, store, userMessage(cause))
 		}

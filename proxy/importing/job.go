@@ -110,17 +110,24 @@ func parametersOf(t registry.Task) (p parameters) {
 }
 
 var (
-	errNoToken  = image.Errorf(image.Unavailable, "The node that ran the import has stopped. The import needs your token or password, and no other node has it. Import the image again.")
+	errNoToken = image.Errorf(image.Unavailable, "The node that ran the import has stopped, or has lost its connection "+
+		"to the database. The import needs your token or password, and no other node has it. Import the image again.")
 	errAttempts = image.Errorf(image.Unavailable, "The import was interrupted %d times. Import the image again.", maxAttempts)
 	errDeleted  = image.Errorf(image.Gone, "The image was deleted during the import.")
 
 	errTakenOver = image.Errorf(image.Gone, "Another service has taken over the image.")
 	errLeaseLost = image.Errorf(image.Gone, "Another node runs the task.")
+	// errUploadOver makes a task begin again. The registry ends an upload that it has not heard of for a minute.
+	errUploadOver = errors.New("the registry has ended the upload")
 )
 
 // runJob runs a job and ends its task. It renews the lease until then.
 func (s *Service) runJob(parent context.Context, j *job) {
-	ctx, cancel := context.WithCancelCause(parent)
+	lease := registry.TaskLease{Task: j.ID, Lease: j.Lease}
+	s.leases.Store(lease, nil)
+	defer s.leases.Delete(lease)
+	//mutate:replace TestRunWithoutLeaseLeavesImportToItsSuccessor lease)) => registry.TaskLease{}))
+	ctx, cancel := context.WithCancelCause(registry.WithTaskLease(parent, lease))
 	defer cancel(nil)
 	stop := s.renew(ctx, j, cancel)
 	message := j.Message
@@ -131,7 +138,7 @@ func (s *Service) runJob(parent context.Context, j *job) {
 	_ = s.renewOnce(ctx, j, message, cancel)
 	err := context.Cause(ctx)
 	if err == nil {
-		err = s.executeForHistory(ctx, j)
+		err = s.executeForHistory(ctx, j, cancel)
 	}
 	cause := context.Cause(ctx)
 	stop()
@@ -148,6 +155,36 @@ func (s *Service) runJob(parent context.Context, j *job) {
 	default:
 		s.end(parent, j, err)
 	}
+}
+
+// outlast repeats execute after outages of the database, and after uploads that have expired in such an outage.
+// It asks for the lease first, because each try can begin a download.
+func (s *Service) outlast(ctx context.Context, j *job, cancel context.CancelCauseFunc) error {
+	isFirst := true
+	try := func() error {
+		if !isFirst {
+			if err := s.renewOnce(ctx, j, progressMessage(j.copied.Load()), cancel); err != nil {
+				return err
+			}
+		}
+		isFirst = false
+		return s.execute(ctx, j)
+	}
+	for range maxAttempts {
+		if err := registry.OutlastOutage(ctx, try); !errors.Is(err, errUploadOver) {
+			return err
+		}
+	}
+	return errAttempts
+}
+
+// checkLease returns errLeaseLost unless this run still has its task.
+func (j *job) checkLease(x *registry.Imports) error {
+	//mutate:replace TestTaskPlansOnlyWithLeaseAndLock t.Lease != j.Lease => false
+	if t := x.Task(j.ID); t == nil || t.Lease != j.Lease {
+		return errLeaseLost
+	}
+	return nil
 }
 
 // progressInterval is the time after which the message of a task shows new progress.

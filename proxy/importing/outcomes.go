@@ -12,7 +12,7 @@ import (
 )
 
 // executeForHistory runs the steps of a job. A task that only waits for copies is no transfer: each copy has its own entry.
-func (s *Service) executeForHistory(ctx context.Context, j *job) error {
+func (s *Service) executeForHistory(ctx context.Context, j *job, cancel context.CancelCauseFunc) error {
 	var entry *history.Entry
 	p := j.parameters()
 	if !isLight(j.TaskRun) {
@@ -22,7 +22,7 @@ func (s *Service) executeForHistory(ctx context.Context, j *job) error {
 	}
 	ctx = entry.Attach(ctx)
 	entry.CountWith(&j.copied)
-	err := registry.OutlastOutage(ctx, func() error { return s.execute(ctx, j) })
+	err := s.outlast(ctx, j, cancel)
 	result := history.Result{Outcome: history.Complete}
 	if !errors.Is(err, errParked) {
 		result.Outcome, result.Err = outcomeOf(ctx, err), err

@@ -36,6 +36,9 @@ func (s *Service) reserveOrder(ctx context.Context, j *job, stores []string) err
 		if x.Image == nil {
 			return errDeleted
 		}
+		if err := j.checkLease(x); err != nil {
+			return err
+		}
 		for _, store := range stores {
 			if x.Job(store) == nil {
 				x.Jobs = append(x.Jobs, &registry.CopyJob{Store: store, State: registry.CopyPlanned, Task: j.ID})
@@ -87,9 +90,8 @@ func (pl planner) shareLock() error {
 	if x.Image == nil {
 		return errDeleted
 	}
-	//mutate:replace TestTaskPlansOnlyWithLeaseAndLock t.Lease != pl.j.Lease => false
-	if t := x.Task(pl.j.ID); t == nil || t.Lease != pl.j.Lease {
-		return errLeaseLost
+	if err := pl.j.checkLease(x); err != nil {
+		return err
 	}
 	holder, locked := x.Image.Properties[lockProperty]
 	switch {

@@ -106,6 +106,7 @@ type Service struct {
 	copySlots *pause.Slots // for copies: guests wait for them, so they never wait for a download
 	queued    atomic.Int64 // tasks and copies that the last search has left in the registry
 	held      *pause.Slots // for jobs that need the token of their user
+	leases    sync.Map     // the registry.TaskLease of each running task
 	tasks     sync.WaitGroup
 	woken     chan struct{} // starts the search for tasks and jobs
 

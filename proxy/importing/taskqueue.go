@@ -72,7 +72,9 @@ func (s *Service) claim(ctx, running context.Context, imageID string) (registry.
 	r, copyErr := s.claimCopies(ctx, running, imageID, sick)
 	hasDelegate := s.cfg.Delegate.HasDelegate(ctx)
 	accepts := func(t registry.TaskRun) bool {
-		if hasDelegate && s.runsAnywhere(t) {
+		// After an outage, the lease of a running task has expired. That run continues, and it has the user's token.
+		_, runsHere := s.leases.Load(registry.TaskLease{Task: t.ID, Lease: t.Lease})
+		if runsHere || hasDelegate && s.runsAnywhere(t) {
 			return false
 		}
 		//mutate:false TestSickNodeLeavesWorkToOthers

@@ -103,7 +103,7 @@ func (op Operation[Q, A]) answer(ctx context.Context, p payload) (a answer, err 
 	if err := p.unpack(&args); err != nil {
 		return a, err
 	}
-	ctx = registry.WithUploadRequest(ctx, args.Upload)
+	ctx = registry.WithTaskLease(registry.WithUploadRequest(ctx, args.Upload), args.Task)
 	//mutate:false TestFenceOfCallerCounts
 	if args.Lease.Service != "" {
 		ctx = registry.WithServiceLease(ctx, args.Lease)

@@ -70,6 +70,7 @@ type question struct {
 type arguments[Q any] struct {
 	Value  Q
 	Lease  registry.ServiceLease
+	Task   registry.TaskLease
 	Upload registry.UploadRequest
 	Bulk   bool
 }
@@ -77,6 +78,7 @@ type arguments[Q any] struct {
 func (op Operation[Q, A]) call(ctx context.Context, s *Service, n *registry.NodeRow, value Q) (result A, err error) {
 	args := arguments[Q]{Value: value, Upload: registry.UploadRequestOf(ctx), Bulk: registry.IsBulkDeletion(ctx)}
 	args.Lease, _ = registry.ServiceLeaseOf(ctx)
+	args.Task = registry.TaskLeaseOf(ctx)
 	q, isComplete := question{Operation: op.Name}, false
 	if !op.Repeatable {
 		q.ID = rand.Text()

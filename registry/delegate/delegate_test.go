@@ -259,6 +259,10 @@ func TestFenceOfCallerCounts(t *testing.T) {
 	if _, err := p.Update(lost, p.create(), addDisk); !errors.Is(err, registry.ErrLeaseLost) {
 		t.Errorf("got %v", err)
 	}
+	lost = registry.WithTaskLease(t.Context(), registry.TaskLease{Task: "task", Lease: "lost"})
+	if _, err := p.BeginCopy(lost, p.create(), "site", "far"); image.KindOf(err) != image.Gone {
+		t.Errorf("a task without its lease: %v", err)
+	}
 }
 
 func TestCallerReadsItsOwnPermissionToDelete(t *testing.T) {

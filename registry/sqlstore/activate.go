@@ -39,6 +39,9 @@ func (db *DB) completeUpload(ctx context.Context, op, token string, status image
 		if old == nil || !at.isLive() || !at.newest || old.Status != status {
 			return errUploadOver()
 		}
+		if err := w.extendTaskLease(registry.TaskLeaseOf(ctx)); err != nil {
+			return err
+		}
 		//mutate:false proxy/operations.TestPropertyThatArrivesDuringUploadKeepsTheFile
 		if a.Converted.IsDisk() { // the properties may have changed during the upload
 			if err := old.CheckMayChange(); err != nil {

@@ -271,8 +271,8 @@ func (db *DB) RenewTask(ctx context.Context, r registry.TaskRun, message string)
 		return err
 	}
 	return db.write(ctx, "renew task", func(w *writer) error {
-		if w.Exec("UPDATE glimpse_tasks SET lease_until = "+db.dialect.CurrentTime()+" + ? WHERE task_id = ? AND lease = ?", db.config.UploadLease.Microseconds(), r.ID, r.Lease) == 0 {
-			return errTaskOver()
+		if err := w.extendTaskLease(registry.TaskLease{Task: r.ID, Lease: r.Lease}); err != nil {
+			return err
 		}
 		w.Exec("UPDATE task_info SET message = ? WHERE task_id = ?", message, r.ID)
 		if w.Exec("UPDATE tasks SET status = 'processing', updated_at = ? WHERE id = ? AND deleted = 0 AND status IN ('pending', 'processing')", w.TimeText(), r.ID) == 0 {
@@ -283,6 +283,17 @@ func (db *DB) RenewTask(ctx context.Context, r registry.TaskRun, message string)
 		}
 		return nil
 	})
+}
+
+// extendTaskLease returns Gone if the lease is lost. It does nothing without a task. Lock the image first, if at all.
+func (w *writer) extendTaskLease(l registry.TaskLease) error {
+	query := "UPDATE glimpse_tasks SET lease_until = " + w.db.dialect.CurrentTime() +
+		" + ? WHERE task_id = ? AND lease = ?"
+	//mutate:replace TestConformance/sqlite/.*tasks == 0 => < 0
+	if l.Task != "" && w.Exec(query, w.db.config.UploadLease.Microseconds(), l.Task, l.Lease) == 0 {
+		return cmp.Or(w.Err(), errTaskOver())
+	}
+	return nil
 }
 
 // ReleaseTask ends the lease, and does not count the attempt.

@@ -51,6 +51,20 @@ var taskTests = testGroup{
 		_, err = r.EndTask(t.Context(), run, func(*registry.Imports) error { t.Error("the image of an ended task was changed"); return nil })
 		checkKind(t, err, image.Gone)
 	},
+	"import completes only with the lease of its task": func(t *testing.T, r registry.Registry) {
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
+		run := startTask(t, r, newRun(m.ID), true)
+		up, err := r.BeginImport(t.Context(), m.ID, "main", "n1")
+		testkit.Must(t, err)
+		complete := func(lease string) error {
+			ctx := registry.WithTaskLease(t.Context(), registry.TaskLease{Task: run.ID, Lease: lease})
+			keep := func(*image.Image) error { return nil }
+			_, err := r.CompleteImport(ctx, up.Token, activation("file:///leased"), keep)
+			return err
+		}
+		checkKind(t, complete("earlier"), image.Gone)
+		testkit.Must(t, complete(run.Lease))
+	},
 	"ended task has no lease": func(t *testing.T, r registry.Registry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := newRun(m.ID)
@@ -235,6 +249,13 @@ var expiredTaskTests = testGroup{
 			testkit.Must(t, t.Context().Err())
 			run, ok = claimTask(t, r, "n2", old.ID)
 		}
+		begin := func(run registry.TaskRun) error {
+			ctx := registry.WithTaskLease(t.Context(), registry.TaskLease{Task: run.ID, Lease: run.Lease})
+			_, err := r.BeginImport(ctx, m.ID, "main", "n1")
+			return err
+		}
+		checkKind(t, begin(old), image.Gone)
+		testkit.Must(t, begin(run))
 		checkKind(t, r.RenewTask(t.Context(), old, ""), image.Gone)
 		old.Status = registry.TaskSuccess
 		_, err := r.EndTask(t.Context(), old, func(*registry.Imports) error { t.Error("the former owner changed the image"); return nil })

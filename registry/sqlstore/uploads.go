@@ -70,6 +70,9 @@ func (db *DB) insertUpload(ctx context.Context, op, imageID, store, node string,
 		if err != nil {
 			return err
 		}
+		if err := w.extendTaskLease(registry.TaskLeaseOf(ctx)); err != nil {
+			return err
+		}
 		if err := prepare(w, old, token); err != nil {
 			return err
 		}
