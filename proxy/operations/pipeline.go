@@ -62,7 +62,7 @@ type pipeline struct {
 	}
 }
 
-func newPipeline(a *attempt, fail context.CancelCauseFunc) *pipeline {
+func newPipeline(a *attempt, tables *inspect.Tables, fail context.CancelCauseFunc) *pipeline {
 	p := &pipeline{
 		chunk: a.s.cfg.Geometry.ChunkSize, md5: hashing.NewHash("md5"), sum: hashing.NewHash(a.s.cfg.HashAlgo), inspect: inspect.New(), fail: fail, limit: a.s.cfg.HashLimit,
 		algo: a.s.cfg.HashAlgo, late: a.hashLater, isJob: a.file == nil,
@@ -71,7 +71,7 @@ func newPipeline(a *attempt, fail context.CancelCauseFunc) *pipeline {
 	p.consumers = []func(<-chan *block) error{
 		p.eachHashed(func(b *block) { p.digest(b); _, _ = p.inspect.Write(b.data) }), // never fails
 	}
-	if p.tables = a.u.newTables(); p.tables != nil {
+	if p.tables = tables; tables != nil {
 		p.consumers = append(p.consumers, p.eachHashed(func(b *block) { _, _ = p.tables.Write(b.data) })) // never fails
 	}
 	if !p.late {

@@ -40,9 +40,10 @@ type received struct {
 // receive reads the body once. Each consumer has its own goroutine and reads the same
 // buffers. After all consumers have finished with a buffer, it goes to the cache.
 func (a *attempt) receive(ctx context.Context) (received, error) {
+	tables := a.u.newTables(ctx) // they outlive this call
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	p := newPipeline(a, cancel)
+	p := newPipeline(a, tables, cancel)
 	var g errgroup.Group
 	for i, c := range p.consumers {
 		g.Go(func() error { return c(p.in[i]) })

@@ -10,13 +10,13 @@ import (
 )
 
 // newTables returns nil unless the upload must check that its file holds a whole disk.
-func (u Upload) newTables() *inspect.Tables {
+func (u Upload) newTables(ctx context.Context) *inspect.Tables {
 	m := u.Image
 	//mutate:true proxy/importing.TestDownloadOfPartialDiskFails
 	if !u.MustBeWhole || !inspect.MayBePartial(*m.DiskFormat, *m.ContainerFormat) {
 		return nil
 	}
-	return inspect.NewTables()
+	return inspect.NewTables(ctx)
 }
 
 // checkTables judges the tables that were found while the file arrived, before the store commits the file.

@@ -1,6 +1,7 @@
 package plugins
 
 import (
+	"context"
 	"io"
 
 	"glimpse/proxy/importing/unpack"
@@ -15,12 +16,12 @@ type checkedArchive struct {
 }
 
 // checkArchive starts a goroutine, which stop ends.
-func checkArchive(file io.Reader, l unpack.Limits) *checkedArchive {
+func checkArchive(ctx context.Context, file io.Reader, l unpack.Limits) *checkedArchive {
 	r, w := io.Pipe()
 	a := &checkedArchive{file: io.TeeReader(file, w), toCheck: w, done: make(chan struct{})}
 	go func() {
 		defer close(a.done)
-		a.result = unpack.CheckArchives(r, l)
+		a.result = unpack.CheckArchives(ctx, r, l)
 		r.CloseWithError(a.result)
 	}()
 	return a

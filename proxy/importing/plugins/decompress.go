@@ -15,14 +15,16 @@ var nodeLimits = unpack.Limits{Window: 64 << 20, Free: 10 << 30, Ratio: 500}
 var ErrOtherFile = unpack.ErrOtherFile
 
 // decompress replaces an archive by its content. Images in the container compressed stay as they are.
-func (p *Pipeline) decompress(_ context.Context, d Data, _ []string) (Data, error) {
+func (p *Pipeline) decompress(ctx context.Context, d Data, _ []string) (Data, error) {
 	if textOf(d.Image.ContainerFormat) == "compressed" {
 		return d, nil
 	}
 	expected := d.Expected
 	source := d.takeExpectation()
-	content, err := p.unpack(source, d)
+	ctx, cancel := context.WithCancel(ctx)
+	content, err := p.unpack(ctx, source, d)
 	if err != nil {
+		cancel()
 		defer source.Close()
 		return Data{}, preferMismatch(source, err)
 	}
@@ -31,36 +33,36 @@ func (p *Pipeline) decompress(_ context.Context, d Data, _ []string) (Data, erro
 	} else if checked, ok := source.(*checkedBody); ok { // the upload may compute this hash anyway
 		checked.isOff, d.Expected = true, expected
 	}
-	d.Body = unpackedBody{content.Reader, source}
+	d.Body = unpackedBody{content.Reader, source, cancel}
 	return d, nil
 }
 
 // unpack finds the disk in a file. Kernels, ramdisks and containers only lose one compression, as in Glance.
-func (p *Pipeline) unpack(source io.Reader, d Data) (unpack.Disk, error) {
+func (p *Pipeline) unpack(ctx context.Context, source io.Reader, d Data) (unpack.Disk, error) {
 	o := unpack.Options{Name: d.Name, Size: d.Size, Format: textOf(d.Image.DiskFormat), Limits: nodeLimits}
 	o.DiskSize = p.config.SizeLimit
 	if d.IsOtherFile {
-		return keepOtherFile(source, o)
+		return keepOtherFile(ctx, source, o)
 	}
 	//mutate:true TestKernelsRamdisksAndContainersLoseOnlyOneCompression
 	if unpack.IsDisk(o.Format, textOf(d.Image.ContainerFormat)) {
-		disk, again, err := unpack.OpenOrRewind(source, o)
+		disk, again, err := unpack.OpenOrRewind(ctx, source, o)
 		if again != nil {
-			return keepOtherFile(again, o)
+			return keepOtherFile(ctx, again, o)
 		}
 		if err != nil || disk.IsArchive || !disk.IsBootFile {
 			return disk, err
 		}
 		source = disk
 	}
-	return unpack.Decompress(source, o)
+	return unpack.Decompress(ctx, source, o)
 }
 
 // keepOtherFile removes one compression from an archive without a disk, as Glance does.
-func keepOtherFile(source io.Reader, o unpack.Options) (unpack.Disk, error) {
-	content, err := unpack.Decompress(source, o)
+func keepOtherFile(ctx context.Context, source io.Reader, o unpack.Options) (unpack.Disk, error) {
+	content, err := unpack.Decompress(ctx, source, o)
 	if err == nil {
-		content.Reader = checkArchive(content.Reader, o.Limits)
+		content.Reader = checkArchive(ctx, content.Reader, o.Limits)
 	}
 	return content, err
 }
@@ -76,9 +78,11 @@ func textOf(s *string) string {
 type unpackedBody struct {
 	content io.Reader
 	source  io.ReadCloser
+	cancel  func() // ends a Read that needs no more input
 }
 
 func (b unpackedBody) Close() error {
+	b.cancel()
 	if a, ok := b.content.(*checkedArchive); ok {
 		a.stop()
 	}

@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
+	"context"
 	"errors"
 	"io"
 	"math/rand/v2"
@@ -125,5 +126,17 @@ func TestKernelsRamdisksAndContainersLoseOnlyOneCompression(t *testing.T) {
 		if got, _, err := apply(t, p, bytes.NewReader(archive), c.format, "compressed"); err != nil || !bytes.Equal(got, archive) {
 			t.Errorf("%s in a compressed container: %d bytes, %v", c.format, len(got), err)
 		}
+	}
+}
+
+// An upload that fails closes its body, and waits for the running read.
+func TestClosingEndsTheUnpacking(t *testing.T) {
+	p := newPipeline(t, Config{Plugins: []string{decompression}})
+	file := io.NopCloser(bytes.NewReader(pack(t, make([]byte, 1<<20), packGzip)))
+	d, err := p.Apply(t.Context(), Data{Body: file, Size: -1}, nil)
+	testkit.Must(t, err)
+	testkit.Must(t, d.Body.Close())
+	if _, err := io.ReadAll(d.Body); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v", err)
 	}
 }

@@ -14,7 +14,7 @@ func (p *Pipeline) checkWhole(ctx context.Context, f *os.File, size int64) error
 	if size == 0 { // the result would have a size, and look like a disk
 		return image.Errorf(image.Invalid, "The file is empty.")
 	}
-	err := inspect.NewTables().Check(size, func(b []byte, off int64) error {
+	err := inspect.NewTables(ctx).Check(size, func(b []byte, off int64) error {
 		if err := p.folder.ReadAt(ctx, f, b, off); err != nil {
 			return p.fileError(ctx, err)
 		}

@@ -5,6 +5,7 @@ import (
 	"archive/zip"
 	"bytes"
 	"compress/gzip"
+	"context"
 	"errors"
 	"hash/crc32"
 	"io"
@@ -32,7 +33,7 @@ func readDisk(d Disk, err error) ([]byte, error) {
 
 // stream reads a file as a node does.
 func stream(r io.Reader) ([]byte, error) {
-	return readDisk(Open(r, Options{Size: -1, Limits: testLimits}))
+	return readDisk(Open(context.Background(), r, Options{Size: -1, Limits: testLimits}))
 }
 
 // extract reads a file as glimpse push does.
@@ -56,7 +57,7 @@ func expect(t *testing.T, name string, file, want []byte, refusal string) {
 	}
 	got, _, err := extract(t, name, file, testLimits)
 	check("as a file", got, err)
-	got, err = readDisk(Open(bytes.NewReader(file), Options{Name: name, Size: -1, Limits: testLimits}))
+	got, err = readDisk(Open(t.Context(), bytes.NewReader(file), Options{Name: name, Size: -1, Limits: testLimits}))
 	check("as a stream", got, err)
 }
 
@@ -239,7 +240,7 @@ func TestArchiveBombEndsEarly(t *testing.T) {
 		"beside the disk in a zip": packZip(t, zip.Deflate, entry{"._a", zeros}, entry{"a.raw", zeros[:1]}),
 	} {
 		for _, l := range []Limits{{Window: 64 << 20, Free: 1 << 20, Ratio: 100}, {Window: 64 << 20, DiskSize: 1 << 20}} {
-			got, err := readDisk(Open(bytes.NewReader(archive), Options{Size: -1, Limits: l}))
+			got, err := readDisk(Open(t.Context(), bytes.NewReader(archive), Options{Size: -1, Limits: l}))
 			if image.KindOf(err) != image.TooLarge || len(got) > size/2 {
 				t.Errorf("%s, %+v: %d of %d bytes, %v", name, l, len(got), size, err)
 			}
@@ -255,7 +256,7 @@ func TestAnnouncedSizeIsRefusedAtOnce(t *testing.T) {
 		"tar": packTar(t, entry{"a.raw", data}), "zip": packStoredZip(t, data), "zstd": encoder.EncodeAll(data, nil),
 	} {
 		for limit, isRefused := range map[int64]bool{4*HeadSize - 1: true, 4 * HeadSize: false} {
-			_, err := Open(bytes.NewReader(archive), Options{Size: -1, Window: 64 << 20, DiskSize: limit})
+			_, err := Open(t.Context(), bytes.NewReader(archive), Options{Size: -1, Window: 64 << 20, DiskSize: limit})
 			if (image.KindOf(err) == image.TooLarge) != isRefused {
 				t.Errorf("%s with the limit %d: %v", name, limit, err)
 			}
@@ -293,8 +294,8 @@ func FuzzOpen(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		o := Options{Size: int64(len(b)), Window: 8 << 20, DiskSize: 1 << 20}
 		_, _ = Look(bytes.NewReader(b), o)
-		_, _ = readDisk(Decompress(bytes.NewReader(b), o))
-		streamed, err := readDisk(Open(bytes.NewReader(b), o))
+		_, _ = readDisk(Decompress(t.Context(), bytes.NewReader(b), o))
+		streamed, err := readDisk(Open(t.Context(), bytes.NewReader(b), o))
 		if err != nil {
 			if image.KindOf(err) == image.Internal || errors.Is(err, io.EOF) {
 				t.Fatalf("got %#v", err)

@@ -19,13 +19,14 @@ const bufferSize = 64 << 10
 
 // decompress returns the content of a compressed file.
 func (u *unpacker) decompress(f file, k kind) file {
-	archive := bufio.NewReaderSize(f.reader(), bufferSize)
+	n := new(int64)
+	archive := u.readPacked(f, k, func() int64 { return *n })
 	content, err := k.decompress(u, archive)
 	if err != nil {
 		return file{err: u.explain(k.name, err)}
 	}
 	return readHead(nameOfContent(f.name), announcedSize(f.head), &layer{
-		unpacker: u, kind: k.name, content: content, n: new(int64),
+		unpacker: u, kind: k.name, content: content, n: n,
 		finish: func() error { return readTrailer(k.name, archive, maxTrailer) },
 	})
 }

@@ -13,8 +13,10 @@
 //   - Other files, such as scripts, are refused only if they are sure mistakes (mistakes.go). For a root file system, see
 //     ErrOtherFile.
 //   - Limits bounds the memory and the work. A size that an archive announces is compared before the data is read.
-//   - Errors of the source are returned unchanged. Other errors are of the type image.Error: Invalid for a damaged or a wrong
-//     file, Unsupported for an archive that the user must unpack, and TooLarge.
+//     Each entry of an archive counts, and so do the bytes that yield no content.
+//   - All work ends with its context, in each layer. Only a read that waits in the source must be interrupted there.
+//   - Errors of the source and of the context are returned unchanged. Other errors are of the type image.Error: Invalid
+//     for a damaged or a wrong file, Unsupported for an archive that the user must unpack, and TooLarge.
 //
 // Not noticed: a cut disk outside of an archive, and a compressed file that was cut exactly between two of its streams.
 package unpack

@@ -17,13 +17,15 @@ func Extract(ctx context.Context, f io.ReaderAt, o Options, save func(Disk) erro
 	chosen, usesXz := map[int]int{}, false
 	for pass := 0; ; pass++ {
 		var err error
-		r := contextReader{ctx, io.NewSectionReader(f, 0, o.Size)}
+		r := io.NewSectionReader(f, 0, o.Size)
 		if usesXz {
 			inner := o
 			inner.Name = nameOfContent(o.Name)
-			err = runXz(ctx, r, func(content io.Reader) error { return extractOnce(content, inner, 1, chosen, save) })
+			err = runXz(ctx, r, func(content io.Reader) error {
+				return extractOnce(ctx, content, inner, 1, chosen, save)
+			})
 		} else {
-			err = extractOnce(r, o, 0, chosen, save)
+			err = extractOnce(ctx, r, o, 0, chosen, save)
 		}
 		if errors.Is(err, errNeedsXz) && !usesXz && canRunXz(f) {
 			usesXz = true
@@ -36,28 +38,16 @@ func Extract(ctx context.Context, f io.ReaderAt, o Options, save func(Disk) erro
 	}
 }
 
-func extractOnce(r io.Reader, o Options, depth int, chosen map[int]int, save func(Disk) error) error {
-	u, f := begin(r, o)
+func extractOnce(
+	ctx context.Context, r io.Reader, o Options, depth int, chosen map[int]int, save func(Disk) error,
+) error {
+	u, f := begin(ctx, r, o)
 	u.chosen = chosen
 	disk, err := u.open(f, depth)
 	if err != nil {
 		return err
 	}
 	return save(disk)
-}
-
-// contextReader fails when its context ends. Without it, the caller could not interrupt Extract while Extract skips a large
-// member of an archive.
-type contextReader struct {
-	ctx  context.Context
-	from io.Reader
-}
-
-func (r contextReader) Read(p []byte) (int, error) {
-	if err := r.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return r.from.Read(p)
 }
 
 // canRunXz reports whether the program exists, and knows the outermost archive of a file.

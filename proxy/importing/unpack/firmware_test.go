@@ -52,7 +52,7 @@ func TestStartOfArchiveShowsDisk(t *testing.T) {
 		"agent.gz":    {pack(t, []byte("070701\x00"), packGzip), false},
 		"settings.gz": {pack(t, []byte(`{"ignition": {}}`), packGzip), false},
 	} {
-		if got := PacksDisk(bytes.NewReader(c.file), Options{Name: name, Limits: testLimits}); got != c.want {
+		if got := PacksDisk(t.Context(), bytes.NewReader(c.file), Options{Name: name, Limits: testLimits}); got != c.want {
 			t.Errorf("%s: %t", name, got)
 		}
 	}

@@ -1,6 +1,7 @@
 package unpack
 
 import (
+	"bufio"
 	"cmp"
 	"errors"
 	"io"
@@ -11,8 +12,13 @@ import (
 	"github.com/mikelolasagasti/xz"
 )
 
-// maxTrailer is the most data that may follow the content of an archive.
-const maxTrailer = 1 << 20
+const (
+	// maxTrailer is the most data that may follow the content of an archive.
+	maxTrailer = 1 << 20
+	// maxOverhead is the most data in an archive beyond twice its content. Headers, padding and empty blocks cost time,
+	// and the libraries skip them without returning.
+	maxOverhead = 128 << 20
+)
 
 // Limits bound the work for an archive.
 type Limits struct {
@@ -34,7 +40,9 @@ type source struct {
 
 func (s *source) Read(p []byte) (n int, err error) {
 	if s.err == nil {
-		n, s.err = s.from.Read(p)
+		if s.err = s.ctx.Err(); s.err == nil {
+			n, s.err = s.from.Read(p)
+		}
 		s.n += int64(n)
 		if s.err != nil && !isEnd(s.err) {
 			s.failure = s.err
@@ -44,6 +52,30 @@ func (s *source) Read(p []byte) (n int, err error) {
 }
 
 func isEnd(err error) bool { return err == io.EOF } //nolint:errorlint // an error that wraps it is no end
+
+// packed reads an archive for its decoder, and applies maxOverhead.
+type packed struct {
+	*unpacker
+	kind    string
+	from    io.Reader
+	n       int64
+	content func() int64 // bytes so far
+}
+
+// readPacked returns the bytes of an archive.
+func (u *unpacker) readPacked(f file, k kind, content func() int64) *bufio.Reader {
+	return bufio.NewReaderSize(&packed{unpacker: u, kind: k.name, from: f.reader(), content: content}, bufferSize)
+}
+
+func (a *packed) Read(p []byte) (int, error) {
+	if (a.n-maxOverhead)/2 > a.content() {
+		return 0, a.explain(a.kind, image.Errorf(image.TooLarge,
+			"The %s archive has more than %d MiB of headers or padding.", a.kind, maxOverhead>>20))
+	}
+	n, err := a.from.Read(p)
+	a.n += int64(n)
+	return n, err
+}
 
 // layer reads the content of an archive, or one of its members.
 type layer struct {
@@ -56,6 +88,9 @@ type layer struct {
 }
 
 func (l *layer) Read(p []byte) (int, error) {
+	if l.err == nil && l.ctx.Err() != nil {
+		l.err = l.explain(l.kind, l.ctx.Err())
+	}
 	if l.err != nil {
 		return 0, l.err
 	}
@@ -91,7 +126,8 @@ func (l Limits) ratioError() error {
 		"Use a disk format that leaves out empty space, such as qcow2.", l.Ratio)
 }
 
-// explain returns the first error of this pass, or else turns the error of a library into a message for the user.
+// explain returns the first error of this pass, or the end of its context. Otherwise it turns the error of a library
+// into a message for the user.
 func (u *unpacker) explain(kind string, err error) error {
 	known, isKnown := errors.AsType[*image.Error](err)
 	switch {
@@ -106,7 +142,7 @@ func (u *unpacker) explain(kind string, err error) error {
 	default:
 		known = image.Wrap(image.Invalid, err, "The "+kind+" archive is damaged.")
 	}
-	u.failure = cmp.Or(u.failure, error(known))
+	u.failure = cmp.Or(u.failure, u.ctx.Err(), error(known))
 	return u.failure
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"math"
 	"path"
 	"slices"
 	"strings"
@@ -17,6 +18,8 @@ import (
 const (
 	// maxMembers is the number of files in an archive that can be a disk with its notes. More files are a root file system.
 	maxMembers = 32
+	// maxEntries also counts folders and links. A root file system can begin with thousands of links.
+	maxEntries = 50_000
 	// maxPadding is the most data after the end of a tar archive, which is filled up to whole blocks of any size.
 	maxPadding = 64 << 20
 )
@@ -73,7 +76,9 @@ type listing struct {
 	archive  *bufio.Reader
 	reader   memberReader
 	members  []member
-	n        int64
+	entries  int
+	n        int64       // bytes that were read from members
+	listed   int64       // bytes of the members of a tar archive, which skips them without a read
 	sums     []hash.Hash // of the member that the caller gets
 }
 
@@ -82,7 +87,8 @@ var errOtherMember = errors.New("the disk is another member")
 
 // openMembers returns the disk in a tar or zip archive.
 func (u *unpacker) openMembers(f file, k kind, depth int, takesAny bool) file {
-	l := &listing{unpacker: u, kind: k, depth: depth, takesAny: takesAny, archive: bufio.NewReaderSize(f.reader(), bufferSize)}
+	l := &listing{unpacker: u, kind: k, depth: depth, takesAny: takesAny}
+	l.archive = u.readPacked(f, k, func() int64 { return max(l.n, l.listed) })
 	l.reader = k.list(l.archive)
 	m, err := l.readUntil(l.isLikely)
 	if err == nil { // the listing has counted the bytes already
@@ -117,6 +123,12 @@ func (l *listing) readUntil(isWanted func(member) bool) (member, error) {
 		name, size, err := l.reader.next()
 		if err != nil {
 			return member{}, err
+		}
+		if l.entries++; l.entries > maxEntries {
+			return member{}, l.refuse(fmt.Sprintf("more than %d entries, so it is no disk", maxEntries))
+		}
+		if l.kind.name == "tar" {
+			l.listed += min(size, math.MaxInt64/maxEntries)
 		}
 		content := &layer{unpacker: l.unpacker, kind: l.kind.name, content: l.reader, n: &l.n}
 		if name = strings.ReplaceAll(name, `\`, "/"); !isMetadata(name) {

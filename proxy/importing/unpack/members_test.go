@@ -62,10 +62,10 @@ func TestDiskAfterAnotherLargeFileNeedsSecondPass(t *testing.T) {
 
 func TestDecompressTakesOnlyFileOfZip(t *testing.T) {
 	text, o := []byte("notes"), Options{Limits: testLimits}
-	if got, err := readDisk(Decompress(bytes.NewReader(packZip(t, zip.Deflate, entry{"a", text})), o)); err != nil || !bytes.Equal(got, text) {
+	if got, err := readDisk(Decompress(t.Context(), bytes.NewReader(packZip(t, zip.Deflate, entry{"a", text})), o)); err != nil || !bytes.Equal(got, text) {
 		t.Errorf("got %q, %v", got, err)
 	}
-	_, err := readDisk(Decompress(bytes.NewReader(packZip(t, zip.Deflate, entry{"a.raw", text}, entry{"b", text})), o))
+	_, err := readDisk(Decompress(t.Context(), bytes.NewReader(packZip(t, zip.Deflate, entry{"a.raw", text}, entry{"b", text})), o))
 	if err == nil || !strings.Contains(err.Error(), "more than one file") {
 		t.Errorf("got %v", err)
 	}

@@ -3,13 +3,14 @@ package unpack
 import (
 	"archive/zip"
 	"bytes"
+	"context"
 	"errors"
 	"strings"
 	"testing"
 )
 
 func openAsRaw(name string, file []byte) ([]byte, error) {
-	return readDisk(Open(bytes.NewReader(file), Options{Name: name, Size: -1, Format: "raw", Limits: testLimits}))
+	return readDisk(Open(context.Background(), bytes.NewReader(file), Options{Name: name, Size: -1, Format: "raw", Limits: testLimits}))
 }
 
 func TestFilesThatAreNoDisksPass(t *testing.T) {

@@ -2,6 +2,7 @@ package unpack
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 
@@ -41,6 +42,7 @@ type Disk struct {
 // unpacker has the state of one pass over a file.
 type unpacker struct {
 	Options
+	ctx     context.Context // each read of each layer asks it, because an inner layer can work for long without input
 	source  *source
 	failure error // the first error of any layer; it explains the errors of the layers that read from this one
 	windows int   // layers that need a window
@@ -69,15 +71,16 @@ func (f file) reader() io.Reader { return io.MultiReader(bytes.NewReader(f.head)
 // isSmall reports whether the head is the whole file.
 func (f file) isSmall() bool { return len(f.head) < HeadSize }
 
-func begin(r io.Reader, o Options) (*unpacker, file) {
-	u := &unpacker{Options: o}
+func begin(ctx context.Context, r io.Reader, o Options) (*unpacker, file) {
+	u := &unpacker{Options: o, ctx: ctx}
 	u.source = &source{unpacker: u, from: r}
 	return u, readHead(o.Name, o.Size, u.source)
 }
 
 // Look judges a file without unpacking it. r may end after HeadSize bytes, but then only the name may show a compressed kernel.
+// Look needs no context: it reads a few MiB at most, and decompresses only one head.
 func Look(r io.Reader, o Options) (Verdict, error) {
-	u, f := begin(r, o)
+	u, f := begin(context.Background(), io.LimitReader(r, HeadSize+maxRecording+1), o)
 	if f.err != nil {
 		return Verdict{}, f.err
 	}
@@ -92,9 +95,9 @@ func Look(r io.Reader, o Options) (Verdict, error) {
 const StartSize = 4 << 20
 
 // PacksDisk reports whether the first StartSize bytes of a file show an archive with a disk.
-func PacksDisk(r io.Reader, o Options) bool {
+func PacksDisk(ctx context.Context, r io.Reader, o Options) bool {
 	o.Size, o.Format = -1, ""
-	u, f := begin(io.LimitReader(r, StartSize), o)
+	u, f := begin(ctx, io.LimitReader(r, StartSize), o)
 	u.chosen = map[int]int{} // a member counts only if it looks like a disk
 	disk, err := u.open(f, 0)
 	if err != nil || !disk.IsArchive || disk.IsBootFile {
@@ -104,8 +107,8 @@ func PacksDisk(r io.Reader, o Options) bool {
 }
 
 // Open returns the disk in a file that can be read only once.
-func Open(r io.Reader, o Options) (Disk, error) {
-	u, f := begin(r, o)
+func Open(ctx context.Context, r io.Reader, o Options) (Disk, error) {
+	u, f := begin(ctx, r, o)
 	return u.open(f, 0)
 }
 
@@ -157,8 +160,8 @@ func (u *unpacker) lookInside(f *file, k kind) (content file, isBootFile bool) {
 }
 
 // Decompress removes only one gzip, zstd, xz or zip archive, and does not judge the content. Other files stay as they are.
-func Decompress(r io.Reader, o Options) (Disk, error) {
-	u, f := begin(r, o)
+func Decompress(ctx context.Context, r io.Reader, o Options) (Disk, error) {
+	u, f := begin(ctx, r, o)
 	switch k := kindOf(f.head); {
 	case f.err != nil || !k.isCommon:
 		return Disk{Reader: f.reader()}, f.err

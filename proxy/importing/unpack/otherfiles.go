@@ -2,6 +2,7 @@ package unpack
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"io"
 )
@@ -14,9 +15,10 @@ var ErrOtherFile = errors.New("the file is another kind of image")
 func (u *unpacker) keepsOtherFiles() bool { return u.Format == "raw" && u.chosen == nil }
 
 // OpenOrRewind is Open. If ErrOtherFile comes early, again reads the file from its start. Otherwise again is nil.
-func OpenOrRewind(r io.Reader, o Options) (d Disk, again io.Reader, err error) {
-	kept := &recorder{from: &source{unpacker: &unpacker{}, from: r}} // a source repeats its error for the second reader
-	d, err = Open(kept, o)
+func OpenOrRewind(ctx context.Context, r io.Reader, o Options) (d Disk, again io.Reader, err error) {
+	// A source repeats its error for the second reader.
+	kept := &recorder{from: &source{unpacker: &unpacker{ctx: ctx}, from: r}}
+	d, err = Open(ctx, kept, o)
 	if start, ok := kept.stop(); ok && errors.Is(err, ErrOtherFile) {
 		again = start
 	}
@@ -24,8 +26,8 @@ func OpenOrRewind(r io.Reader, o Options) (d Disk, again io.Reader, err error) {
 }
 
 // CheckArchives reads a file to its end. It returns an error if a compression, or the tar archive inside, is cut or damaged.
-func CheckArchives(r io.Reader, l Limits) error {
-	u, f := begin(r, Options{Size: -1, Limits: l})
+func CheckArchives(ctx context.Context, r io.Reader, l Limits) error {
+	u, f := begin(ctx, r, Options{Size: -1, Limits: l})
 	for depth := 0; f.err == nil && depth < maxLayers && kindOf(f.head).decompress != nil; depth++ {
 		f = u.decompress(f, kindOf(f.head))
 	}

@@ -36,6 +36,10 @@ func TestFilesOfRealProgramsAreUnpacked(t *testing.T) {
 		"zip -q - - <disk.raw", "zip -q -0 - README disk.raw", "zip -q -Z bzip2 - disk.raw", "zip -q -fz a.zip disk.raw README; cat a.zip",
 		"zip -q -0 -fz a.zip disk.raw; cat a.zip", "mkdir d; mv disk.raw d; ln -s disk.raw d/new.raw; zip -qry a.zip d; cat a.zip",
 	}
+	// Folders and links are no files, and hundreds of them are no reason for a refusal.
+	const tree = "mkdir d; (cd d; seq 500 | xargs mkdir; seq -f ../../l%g 500 | xargs ln -s -t 1); "
+	scripts = append(scripts, tree+"tar -cz --format=pax d disk.raw", tree+"rm -r d/1; zip -qr -Z bzip2 - d disk.raw",
+		tree+"rm -r d/1; python3 -m zipfile -c a.zip d disk.raw; cat a.zip")
 	for _, program := range []string{"gzip", "bzip2", "xz", "zstd"} {
 		scripts = append(scripts, strings.ReplaceAll(halves, "PACK", program))
 	}
@@ -72,4 +76,11 @@ func TestFilesOfRealProgramsAreRefused(t *testing.T) {
 			t.Errorf("%s: %v", script, err)
 		}
 	}
+}
+
+func TestOVAOfRealProgramsIsUnpacked(t *testing.T) {
+	const ova = "qemu-img convert -O vmdk -o subformat=streamOptimized disk.raw a.vmdk; echo '<Envelope/>' >a.ovf; " +
+		"sha256sum --tag a.ovf a.vmdk >a.mf; tar -c --format=ustar a.ovf a.mf a.vmdk"
+	file := runScript(t, compressible(1<<20), ova)
+	expect(t, "a.ova", file, runScript(t, file, "tar -xOf disk.raw a.vmdk"), "")
 }

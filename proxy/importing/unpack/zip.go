@@ -30,7 +30,12 @@ const (
 	zipBzip2   = 12
 )
 
+// maxBzip2 limits the entries with bzip2, because its decoder can't be reused, and takes 3.6 MB. Programs store folders
+// without compression, so this is enough for maxMembers files with their companions from macOS.
+const maxBzip2 = 100
+
 var (
+	errZipBzip2  = image.Errorf(image.Unsupported, "The zip archive has more than %d entries with bzip2.", maxBzip2)
 	errZipMethod = image.Errorf(image.Unsupported, "The zip archive is encrypted, or it uses an unusual compression such as Deflate64.")
 	errZipSum    = errors.New("wrong checksum")
 	errZipRecord = errors.New("the directory does not match the files")
@@ -43,6 +48,8 @@ type zipReader struct {
 	archive *bufio.Reader
 	files   int
 	symlink []string
+	inflate io.Reader // for all members with Deflate
+	bzip2s  int
 
 	// The current member:
 	content       io.Reader
@@ -79,15 +86,28 @@ func (z *zipReader) next() (string, int64, error) {
 	case flags&1 != 0: // encrypted
 		return "", 0, errZipMethod
 	case method == zipDeflate:
-		z.content = flate.NewReader(z.archive) // reads no byte too much, because the archive is an io.ByteReader
+		z.content, err = z.resetInflate()
 	case method == zipStored:
 		z.content = data
 	case method == zipBzip2:
+		if z.bzip2s++; z.bzip2s > maxBzip2 {
+			return "", 0, errZipBzip2
+		}
 		z.content = bzip2.NewReader(data)
 	default:
 		return "", 0, errZipMethod
 	}
-	return string(name), size, nil
+	return string(name), size, err
+}
+
+// resetInflate returns the decoder for the next member. It reads no byte too much, because the archive is an
+// io.ByteReader.
+func (z *zipReader) resetInflate() (io.Reader, error) {
+	if used, ok := z.inflate.(flate.Resetter); ok {
+		return z.inflate, used.Reset(z.archive, nil)
+	}
+	z.inflate = flate.NewReader(z.archive)
+	return z.inflate, nil
 }
 
 func (z *zipReader) isAt(signature string) bool {
@@ -165,7 +185,7 @@ func (z *zipReader) readDescriptor() error {
 // readDirectory returns io.EOF if the directory has an entry for each file. Only the directory says which files are links.
 func (z *zipReader) readDirectory() error {
 	const unix, typeMask, link = 3, 0o170000, 0o120000
-	for ; z.isAt(zipDirectory); z.files-- {
+	for ; z.files >= 0 && z.isAt(zipDirectory); z.files-- {
 		header, name, _, err := z.readRecord(46, 28)
 		if err != nil {
 			return err

@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"container/heap"
+	"context"
 	"slices"
 )
 
@@ -32,6 +33,7 @@ func MayBePartial(diskFormat, containerFormat string) bool {
 //
 // The safety checks can't refuse these files, because they must accept what Glance accepts.
 type Tables struct {
+	ctx    context.Context
 	format string
 	ahead  tableHeap     // this pass over the file can still read them
 	behind []*tableRange // for the next pass
@@ -54,9 +56,10 @@ type tableRange struct {
 	begin   []byte // of the next entry
 }
 
-// NewTables returns Tables that have seen nothing.
-func NewTables() *Tables {
-	w := &Tables{}
+// NewTables returns Tables that have seen nothing. One small part of a file can hold tables for minutes of work.
+// That work ends with ctx, whose error is then the verdict.
+func NewTables(ctx context.Context) *Tables {
+	w := &Tables{ctx: ctx}
 	w.ahead = tableHeap{{width: sector, entries: 1, parse: func(h []byte, _ int64) { w.parseHeader(h) }}}
 	return w
 }
@@ -117,6 +120,9 @@ func (w *Tables) beginPass() {
 // feed gives p, which begins at pos of the file, to the tables that need it.
 func (w *Tables) feed(p []byte, pos int64) {
 	for w.fault == nil && len(w.ahead) > 0 && w.ahead[0].off < pos+int64(len(p)) {
+		if w.fault = w.ctx.Err(); w.fault != nil {
+			return
+		}
 		t := heap.Pop(&w.ahead).(*tableRange)
 		from := t.off
 		if from < pos {

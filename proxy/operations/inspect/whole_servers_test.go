@@ -87,7 +87,7 @@ func TestOnlyCutFilesOfQemuArePartial(t *testing.T) {
 		// The shortest file that passes must have the whole disk. Only its decompression can show that the last sector
 		// of a compressed qcow2 is cut.
 		size := sector + sort.Search(len(file)-sector, func(n int) bool {
-			_, err := finishCheck(NewTables(), file[:sector+n])
+			_, err := finishCheck(NewTables(t.Context()), file[:sector+n])
 			return err == nil
 		})
 		if size > sector {

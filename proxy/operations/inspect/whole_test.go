@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -19,7 +20,7 @@ func finishCheck(w *Tables, file []byte) (reads int, err error) {
 
 // writeTables returns Tables that have seen a file as a stream.
 func writeTables(file []byte) *Tables {
-	w := NewTables()
+	w := NewTables(context.Background())
 	for part := range slices.Chunk(file, 500) {
 		_, _ = w.Write(part)
 	}
@@ -29,7 +30,7 @@ func writeTables(file []byte) *Tables {
 // checkBothWays returns the verdict, which must be the same for a file and for a stream.
 func checkBothWays(t *testing.T, name string, file []byte) error {
 	t.Helper()
-	_, asFile := finishCheck(NewTables(), file)
+	_, asFile := finishCheck(NewTables(t.Context()), file)
 	if _, asStream := finishCheck(writeTables(file), file); (asFile == nil) != (asStream == nil) {
 		t.Errorf("%s: %v as a file, %v as a stream", name, asFile, asStream)
 	}
@@ -124,9 +125,20 @@ func TestHostileTablesCauseLimitedWork(t *testing.T) {
 	expectWhole(t, "repeated table", madeWide(2*maxRepeated/sector, 1, 2*sector), "too many tables")
 }
 
+func TestWorkOnTablesEndsWithContext(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	w, file := NewTables(ctx), madeWide(1000, 1, 2*sector)
+	_, _ = w.Write(file[:sector])
+	cancel()
+	_, _ = w.Write(file[sector:])
+	if _, err := finishCheck(w, file); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v", err)
+	}
+}
+
 // Each read can be a request to a service.
 func TestNeighbouringTablesAreReadTogether(t *testing.T) {
-	if reads, err := finishCheck(NewTables(), madeWide(20_000, 20_000, 2*sector)); err != nil || reads > 20 {
+	if reads, err := finishCheck(NewTables(t.Context()), madeWide(20_000, 20_000, 2*sector)); err != nil || reads > 20 {
 		t.Errorf("%d reads, %v", reads, err)
 	}
 	file := madeTables(1 << 20)
@@ -137,7 +149,7 @@ func TestNeighbouringTablesAreReadTogether(t *testing.T) {
 
 func TestErrorOfSourceIsNoPartialFile(t *testing.T) {
 	failure := errors.New("the disk has failed")
-	if err := NewTables().Check(1<<20, func([]byte, int64) error { return failure }); !errors.Is(err, failure) {
+	if err := NewTables(t.Context()).Check(1<<20, func([]byte, int64) error { return failure }); !errors.Is(err, failure) {
 		t.Error(err)
 	}
 }

@@ -278,7 +278,7 @@ func (c Config) finishUpload(ctx context.Context, id, expected string, uploadErr
 			return m, "", adviseOnUpload(err, "active", digest)
 		}
 	}
-	hashAlgo, err = c.verifyHash(m, sent, digest)
+	hashAlgo, err = c.verifyHash(ctx, m, sent, digest)
 	if err != nil && imageapi.CodeOf(err) != imageapi.WrongData { // the file can't be read again
 		err = unknownOutcomeError{id, known, err}
 	}
@@ -286,7 +286,7 @@ func (c Config) finishUpload(ctx context.Context, id, expected string, uploadErr
 }
 
 // verifyHash compares the image's record with the data that was sent. It returns the algorithm of the hash.
-func (c Config) verifyHash(m imageapi.Image, sent int64, digest []byte) (string, error) {
+func (c Config) verifyHash(ctx context.Context, m imageapi.Image, sent int64, digest []byte) (string, error) {
 	p := imageapi.NewVerifier(m)
 	format, hasFormat := c.Attributes["disk_format"].(string)
 	if m.IsConverted(format) || c.stages() && hasFormat && m.DiskFormat != nil && *m.DiskFormat != format {
@@ -300,7 +300,7 @@ func (c Config) verifyHash(m imageapi.Image, sent int64, digest []byte) (string,
 	case !p.HasHash() || c.File == nil:
 		return "", nil
 	}
-	if _, err := io.Copy(p, io.NewSectionReader(c.File, 0, c.Size)); err != nil {
+	if _, err := io.Copy(p, &contextReader{ctx, io.NewSectionReader(c.File, 0, c.Size)}); err != nil {
 		return "", err
 	}
 	return p.Finish()

@@ -239,14 +239,14 @@ func TestPushComparesHashOfUploadedFile(t *testing.T) {
 	sum := sha512.Sum512([]byte("data"))
 	raw, size := "raw", int64(100)
 	m := imageapi.Image{DiskFormat: &raw, Size: &size, UploadedHash: "sha512:" + hex.EncodeToString(sum[:])}
-	if algo, err := c.verifyHash(m, 4, sum[:]); algo != "sha512" || err != nil {
+	if algo, err := c.verifyHash(t.Context(), m, 4, sum[:]); algo != "sha512" || err != nil {
 		t.Errorf("%q, %v", algo, err)
 	}
-	if _, err := c.verifyHash(m, 4, make([]byte, 64)); imageapi.CodeOf(err) != imageapi.WrongData {
+	if _, err := c.verifyHash(t.Context(), m, 4, make([]byte, 64)); imageapi.CodeOf(err) != imageapi.WrongData {
 		t.Errorf("another hash: %v", err)
 	}
 	m.UploadedHash = "" // with hash_after_upload
-	if algo, err := c.verifyHash(m, 4, sum[:]); algo != "" || err != nil {
+	if algo, err := c.verifyHash(t.Context(), m, 4, sum[:]); algo != "" || err != nil {
 		t.Errorf("without a hash: %q, %v", algo, err)
 	}
 }

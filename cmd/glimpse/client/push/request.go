@@ -164,7 +164,7 @@ func (r *Request) pushFile(ctx context.Context, f localFile) (result Result, err
 	if r.URL != "" && len(r.Stores) == 1 {
 		r.Store, r.Stores = r.Stores[0], nil
 	}
-	r.warnOfArchive(f.reader())
+	r.warnOfArchive(ctx, f.reader())
 	isDownloadedDisk := r.URL != "" && r.isDisk(f, result.Unpacked)
 	r.URL, r.Stream, r.File, r.Size = "", nil, f, f.Size()
 	run := r.Run

@@ -12,8 +12,8 @@ import (
 
 // warnOfArchive warns if a format that the user has named has kept a disk in its archive. Other container formats,
 // such as ova and compressed, ask for an archive.
-func (r *Request) warnOfArchive(file io.Reader) {
-	if r.KeepBytes && r.hasFormatsOfDisk() && unpack.PacksDisk(file, r.unpackOptions(-1)) {
+func (r *Request) warnOfArchive(ctx context.Context, file io.Reader) {
+	if r.KeepBytes && r.hasFormatsOfDisk() && unpack.PacksDisk(ctx, file, r.unpackOptions(-1)) {
 		r.addWarning("the image has an archive instead of the disk in it, so no guest can boot from it. " +
 			"push unpacks a file or a URL only without --disk-format and --container-format")
 	}
@@ -27,7 +27,7 @@ func (r *Request) warnOfImportedArchive(ctx context.Context, m imageapi.Image, f
 	head, _ := r.readHeadOfImage(ctx, m, format) // the user has asked for the file as it is, so it needs no check
 	if v, _ := r.look(head); v.IsArchive {
 		start, _ := r.Session.ReadHead(ctx, m.ID, unpack.StartSize, *m.Size, r.StallTimeout)
-		r.warnOfArchive(bytes.NewReader(start))
+		r.warnOfArchive(ctx, bytes.NewReader(start))
 	}
 }
 

@@ -95,7 +95,7 @@ func (r *Request) importURL(ctx context.Context, format string) (Result, error) 
 	result := Result{Image: m, Imported: true}
 	if err == nil {
 		r.warnOfImportedArchive(ctx, m, format)
-		result.Warning, err = r.confirmWhole(ctx, m, inspect.NewTables())
+		result.Warning, err = r.confirmWhole(ctx, m, inspect.NewTables(ctx))
 	}
 	return result, markPartial(r.markMismatch(err))
 }

@@ -64,7 +64,7 @@ func (r *Request) checkWhole(ctx context.Context, f localFile) error {
 	if !r.mayBePartial() {
 		return nil
 	}
-	return markPartial(inspect.NewTables().Check(f.Size(), func(p []byte, off int64) error {
+	return markPartial(inspect.NewTables(ctx).Check(f.Size(), func(p []byte, off int64) error {
 		if n, err := f.ReadAt(p, off); n < len(p) {
 			return imageapi.Wrap(imageapi.Failed, err, "can't read the file")
 		}
@@ -90,7 +90,7 @@ func markPartial(err error) error {
 
 // pushStream uploads a stream while it arrives.
 func (r *Request) pushStream(ctx context.Context) (result Result, err error) {
-	tables := inspect.NewTables()
+	tables := inspect.NewTables(ctx)
 	if r.mayBePartial() {
 		r.Stream = &wholeStream{from: r.Stream, tables: tables}
 	}
@@ -98,7 +98,7 @@ func (r *Request) pushStream(ctx context.Context) (result Result, err error) {
 	r.Stream = io.TeeReader(r.Stream, &start)
 	r.BeginStep("pushing", -1)
 	if result.Image, result.Proof, err = r.createOrResume(ctx, r.Run, nil); err == nil {
-		r.warnOfArchive(start.reader())
+		r.warnOfArchive(ctx, start.reader())
 		result.Warning, err = r.confirmWhole(ctx, result.Image, tables)
 	}
 	return result, markPartial(err)
