@@ -13,3 +13,10 @@ type ParentCounter interface {
 	// CountParents returns the number of deleted objects on which other data still depends.
 	CountParents(ctx context.Context) (int, error)
 }
+
+// VersionKeeper is an additional interface of stores whose server can keep deleted objects as versions.
+type VersionKeeper interface {
+	// DescribeVersions returns a warning with its remedy if deletions free no space, and else "". Call it after a
+	// deletion, which may be the only way to find that out.
+	DescribeVersions(ctx context.Context) string
+}

@@ -14,9 +14,11 @@
 //     locations that users may have written, it uses only the credentials in the location.
 //     All requests go to the configured endpoint.
 //
-// Over TLS, the signature of a part does not contain its bytes. Without TLS, the server compares
-// them with a CRC32. This finds damage, but no attacker: the digests of the chunks do that at the
-// next read. A server that refuses or does not confirm the CRC32 gets signed parts.
+// TLS protects the bytes of a part. Without TLS, the server compares them with a CRC32. This finds
+// damage, but no attacker: the digests of the chunks do that at the next read. Some servers refuse
+// these forms: a bucket with Object Lock needs a checksum also over TLS, and older servers know no
+// CRC32. The store then sends the part again in the next form, and keeps the form that works
+// (checksums.go).
 //
 // An upload must not replace an existing object. Amazon, versitygw and MinIO guarantee this
 // with If-None-Match in CompleteMultipartUpload. The radosgw of Ceph 16 accepts this header

@@ -80,7 +80,7 @@ func (s *Store) prepareKeys(access, secret string) (tryNew, tryOld func(context.
 		return func(ctx context.Context) error {
 			_, err := s.callAPI(ctx, s.config.Timeout, c.HeadBucket, &s3.HeadBucketInput{Bucket: &s.config.Bucket})
 			switch {
-			case errors.Is(err, errRefused), errors.As(err, new(deniedError)):
+			case errors.Is(err, errRefused), isDenied(err):
 				return fmt.Errorf("s3: %w", dial.NoLogin)
 			case errors.Is(err, backends.ErrNotFound): // the first upload may create the bucket
 				return nil

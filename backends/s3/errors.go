@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 
 	"glimpse/backends"
@@ -29,6 +30,10 @@ var (
 	errArchived       = dial.Fault{
 		Cause:  "the server answers that the object is archived",
 		Remedy: "restore the object in S3, and exclude the images from the bucket's lifecycle rules",
+	}
+	errKMS = dial.Fault{
+		Cause:  "the server can't use the encryption key in KMS",
+		Remedy: "enable the bucket's key in KMS, and allow kms:GenerateDataKey and kms:Decrypt for the store's account",
 	}
 )
 
@@ -85,14 +90,16 @@ func translateBodyError(ctx context.Context, err error) error {
 	return translateError(ctx, err)
 }
 
-// errorCode returns the error code of S3, such as NoSuchKey, or "".
+var codeForm = regexp.MustCompile(`^[A-Za-z0-9._:]{0,64}$`)
+
+// errorCode returns the error code of S3, such as NoSuchKey or KMS.DisabledException, or "".
 func errorCode(err error) string {
 	var api smithy.APIError
 	if !errors.As(err, &api) {
 		return ""
 	}
 	code := api.ErrorCode()
-	if len(code) > 64 || strings.ContainsFunc(code, func(r rune) bool { return (r|0x20 < 'a' || r|0x20 > 'z') && (r < '0' || r > '9') }) {
+	if !codeForm.MatchString(code) {
 		return "unnamed"
 	}
 	return code
@@ -118,7 +125,7 @@ func statusError(status int, code string, h http.Header) error {
 	case "QuotaExceeded", "ServiceQuotaExceeded", "InsufficientStorage", "InsufficientCapacity",
 		"XMinioStorageFull", "XMinioAdminBucketQuotaExceeded":
 		return fmt.Errorf("s3: %w: %s", backends.ErrFull, code)
-	case "SlowDown":
+	case "SlowDown", "ThrottlingException", "KMS.ThrottlingException":
 		return httpread.SlowDownError("s3", status, h)
 	case "RequestTimeout", "OperationAborted", "ConditionalRequestConflict", "InternalError", "ServiceUnavailable":
 		return busyError(status, code, h)
@@ -126,6 +133,9 @@ func statusError(status int, code string, h http.Header) error {
 		return regionError(code, h)
 	}
 	switch {
+	//mutate:replace TestErrorsNameTheirCause status < 500 => status < 404
+	case isKMSCode(code) && status < 500: // the status 404 is about the key, and the object still exists
+		return fmt.Errorf("s3: %w (%s)", errKMS, describeStatus(status, code))
 	case status == http.StatusNotFound:
 		return fmt.Errorf("s3: %w", backends.ErrNotFound)
 	case status == http.StatusPreconditionFailed:
@@ -144,6 +154,15 @@ func statusError(status int, code string, h http.Header) error {
 		return fmt.Errorf("s3: %w (%s)", errRefused, describeStatus(status, code))
 	}
 	return otherStatusError(describeStatus(status, code))
+}
+
+// isKMSCode knows the codes of Amazon, such as KMS.DisabledException, and those of MinIO, such as kms:KeyNotFound.
+func isKMSCode(code string) bool { return strings.HasPrefix(strings.ToLower(code), "kms") }
+
+// namesRefusal reports whether an error says more than the status of a refused HEAD request.
+func namesRefusal(err error) bool {
+	return errors.Is(err, errClockSkew) || errors.Is(err, errRefused) || errors.Is(err, errKMS) ||
+		errors.As(err, new(otherStatusError))
 }
 
 // otherStatusError describes a response with an unknown cause.

@@ -37,7 +37,7 @@ func (s *Store) Identify(ctx context.Context, at backends.Locator) (backends.Ide
 func (s *Store) runTestStep(ctx context.Context, step backends.TestStep, o objectRef) (err error) {
 	switch limit := s.config.Timeout; step {
 	case backends.WriteTest:
-		_, err = s.callAPI(ctx, limit, o.client.PutObject, &s3.PutObjectInput{Bucket: &o.bucket, Key: &o.key})
+		_, err = s.callAPI(ctx, limit, o.client.PutObject, s.emptyObject(o))
 	case backends.RemoveTest:
 		_, err = s.callAPI(ctx, limit, o.client.DeleteObject, &s3.DeleteObjectInput{Bucket: &o.bucket, Key: &o.key})
 	default:

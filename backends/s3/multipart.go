@@ -3,11 +3,8 @@ package s3
 import (
 	"context"
 	"crypto/rand"
-	"encoding/base64"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"time"
 
 	"glimpse/backends"
@@ -37,13 +34,15 @@ type upload struct {
 	id       string
 	writerID string
 	parts    []*types.CompletedPart // each is complete when its transfer has ended
+
+	announcesCRC32 bool
 }
 
 // createUpload ignores the cancellation of ctx: without the response, nobody would know the upload to abort.
 func (s *Store) createUpload(ctx context.Context, key string) (*upload, error) {
 	u := &upload{s: s, key: key, writerID: rand.Text()}
 	in := &s3.CreateMultipartUploadInput{Bucket: &s.config.Bucket, Key: &key, Metadata: map[string]string{writerIDKey: u.writerID}}
-	if s.checksums || !s.https && !s.omitsChecksums.Load() {
+	if s.amazon || s.protections.wantsCRC32() {
 		in.ChecksumAlgorithm = types.ChecksumAlgorithmCrc32
 	}
 	createOnce := func() error {
@@ -59,10 +58,10 @@ func (s *Store) createUpload(ctx context.Context, key string) (*upload, error) {
 	create := func() error {
 		err := createOnce()
 		//mutate:false TestChecksumsAreOmittedForServersThatRefuseThem
-		if !s.checksums && in.ChecksumAlgorithm != "" && isRefused(err) {
+		if !s.amazon && in.ChecksumAlgorithm != "" && isRefused(err) {
 			in.ChecksumAlgorithm = ""
 			if err = createOnce(); err == nil {
-				s.omitChecksums()
+				s.protections.omitCRC32()
 			}
 		}
 		return err
@@ -73,13 +72,14 @@ func (s *Store) createUpload(ctx context.Context, key string) (*upload, error) {
 			err = s.retry(ctx, create)
 		}
 	}
+	u.announcesCRC32 = in.ChecksumAlgorithm != ""
 	return u, err
 }
 
 func (s *Store) createBucket(ctx context.Context) error {
 	in := &s3.CreateBucketInput{Bucket: &s.config.Bucket}
 	// Only Amazon requires the region here, except for its default region.
-	if s.checksums && s.config.Region != "us-east-1" {
+	if s.amazon && s.config.Region != "us-east-1" {
 		in.CreateBucketConfiguration = &types.CreateBucketConfiguration{LocationConstraint: types.BucketLocationConstraint(s.config.Region)}
 	}
 	return s.retry(ctx, func() error {
@@ -112,20 +112,8 @@ func (u *upload) completedParts() []types.CompletedPart {
 
 // sendPart sends a part, with retries.
 func (u *upload) sendPart(ctx context.Context, c backends.Call, p *types.CompletedPart, bufs [][]byte) error {
-	sum := u.s.partChecksum(bufs)
 	return u.s.retryCall(ctx, c, func() error {
-		signed := u.s.signsParts.Load()
-		out, err := u.sendPartOnce(ctx, *p.PartNumber, bufs, sum, signed)
-		if sum != nil && !signed && ctx.Err() == nil && !isChecked(out, err, sum) {
-			u.s.signsParts.Store(true)
-			out, err = u.sendPartOnce(ctx, *p.PartNumber, bufs, sum, true)
-		}
-		//mutate:false TestChecksumsAreOmittedForServersThatRefuseThem
-		if sum != nil && ctx.Err() == nil && isRefused(err) {
-			if out, err = u.sendPartOnce(ctx, *p.PartNumber, bufs, nil, true); err == nil {
-				u.s.omitChecksums()
-			}
-		}
+		out, err := u.sendProtected(ctx, *p.PartNumber, bufs)
 		if err == nil {
 			p.ETag, p.ChecksumCRC32 = out.ETag, out.ChecksumCRC32
 		}
@@ -133,59 +121,31 @@ func (u *upload) sendPart(ctx context.Context, c backends.Call, p *types.Complet
 	})
 }
 
-// omitChecksums is called when the server has refused a checksum. From then on, the signature protects all parts.
-func (s *Store) omitChecksums() {
-	s.signsParts.Store(true) // first, so that each part has a checksum or a signature
-	s.omitsChecksums.Store(true)
-}
-
-// partChecksum returns the CRC32 of a part, or nil if TLS, the signature or the SDK protects it.
-func (s *Store) partChecksum(bufs [][]byte) *string {
-	if s.https || s.checksums || s.omitsChecksums.Load() {
-		return nil
-	}
-	sum := uint32(0)
-	for _, b := range bufs {
-		sum = crc32.Update(sum, crc32.IEEETable, b)
-	}
-	return aws.String(base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, sum)))
-}
-
-// isChecked returns false if a server has not compared the checksum, or refuses parts without a signature.
-func isChecked(out *s3.UploadPartOutput, err error, sum *string) bool {
-	if err != nil {
-		return !isRefused(err)
-	}
-	//mutate:true TestPartsAreSignedForServersWithoutChecksums
-	return aws.ToString(out.ChecksumCRC32) == *sum
-}
-
-// isRefused reports whether the request may succeed without a checksum, or with a signature of the bytes.
-func isRefused(err error) bool {
-	if err == nil || errors.Is(err, errNotImplemented) {
-		return err != nil
-	}
-	return !errors.Is(err, backends.ErrUnavailable) && !errors.Is(err, backends.ErrFull) && !errors.Is(err, errNoUpload)
-}
-
 // sendPartOnce has no time limit while the server continues to read.
-func (u *upload) sendPartOnce(ctx context.Context, number int32, bufs [][]byte, sum *string, signed bool) (*s3.UploadPartOutput, error) {
+func (u *upload) sendPartOnce(
+	ctx context.Context, number int32, bufs [][]byte, form protection,
+) (*s3.UploadPartOutput, error) {
+	in := &s3.UploadPartInput{Bucket: &u.s.config.Bucket, Key: &u.key, UploadId: &u.id, PartNumber: &number}
+	form.addChecksums(in, bufs)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silent := time.AfterFunc(u.s.config.Timeout, func() { cancel(httpread.ErrStalled) })
 	defer silent.Stop()
 	b := backends.NewPartBody(bufs, func() { silent.Reset(u.s.config.Timeout) })
 	defer b.Detach()
-	in := &s3.UploadPartInput{Bucket: &u.s.config.Bucket, Key: &u.key, UploadId: &u.id, PartNumber: &number, Body: b.NewReader(), ContentLength: aws.Int64(b.Size()), ChecksumCRC32: sum}
+	in.Body, in.ContentLength = b.NewReader(), new(b.Size())
 	var options []func(*s3.Options)
-	if !signed && !u.s.checksums {
+	if !form.signed {
 		options = append(options, withUnsignedPayload)
 	}
 	out, err := u.s.client().UploadPart(ctx, in, options...)
-	if err == nil && aws.ToString(out.ETag) == "" {
+	if err != nil {
+		return nil, translateError(ctx, err)
+	}
+	if aws.ToString(out.ETag) == "" {
 		return nil, fmt.Errorf("s3: %w: the response contains no ETag of the part", backends.ErrUnavailable)
 	}
-	return out, translateError(ctx, err)
+	return out, u.s.checkConfirmation(form, in, out)
 }
 
 // noReplaceCondition returns the value of If-None-Match that protects an existing object.
@@ -204,10 +164,7 @@ func (u *upload) complete(ctx context.Context) error {
 				return err
 			}
 		}
-		_, err := u.s.callAPI(ctx, completeTimeout, u.s.client().CompleteMultipartUpload, &s3.CompleteMultipartUploadInput{
-			Bucket: &u.s.config.Bucket, Key: &u.key, UploadId: &u.id, IfNoneMatch: u.s.noReplaceCondition(),
-			MultipartUpload: &types.CompletedMultipartUpload{Parts: u.completedParts()},
-		})
+		err := u.requestCompletion(ctx)
 		if err == nil {
 			return nil
 		}
@@ -219,6 +176,27 @@ func (u *upload) complete(ctx context.Context) error {
 		}
 		return err
 	})
+}
+
+// requestCompletion omits the checksums of the parts for a server that refuses them only in this request.
+func (u *upload) requestCompletion(ctx context.Context) error {
+	parts := u.completedParts()
+	in := &s3.CompleteMultipartUploadInput{
+		Bucket: &u.s.config.Bucket, Key: &u.key, UploadId: &u.id, IfNoneMatch: u.s.noReplaceCondition(),
+		MultipartUpload: &types.CompletedMultipartUpload{Parts: parts},
+	}
+	_, err := u.s.callAPI(ctx, completeTimeout, u.s.client().CompleteMultipartUpload, in)
+	isUnknown := errors.As(err, new(otherStatusError)) || errors.Is(err, errNotImplemented)
+	if !isUnknown || u.s.amazon || parts[0].ChecksumCRC32 == nil {
+		return err
+	}
+	for i := range parts {
+		parts[i].ChecksumCRC32 = nil
+	}
+	if _, again := u.s.callAPI(ctx, completeTimeout, u.s.client().CompleteMultipartUpload, in); again == nil {
+		return nil
+	}
+	return err
 }
 
 // findObject reports whether the key has an object, or returns ErrExists for that of another writer.
@@ -247,9 +225,9 @@ func (u *upload) createEmptyObject(ctx context.Context) error {
 				return err
 			}
 		}
-		_, err := u.s.callAPI(ctx, u.s.config.Timeout, u.s.client().PutObject, &s3.PutObjectInput{
-			Bucket: &u.s.config.Bucket, Key: &u.key, IfNoneMatch: u.s.noReplaceCondition(), Metadata: map[string]string{writerIDKey: u.writerID},
-		})
+		in := u.s.emptyObject(u.s.ownObject(u.key))
+		in.IfNoneMatch, in.Metadata = u.s.noReplaceCondition(), map[string]string{writerIDKey: u.writerID}
+		_, err := u.s.callAPI(ctx, u.s.config.Timeout, u.s.client().PutObject, in)
 		if errors.Is(err, errPrecondition) {
 			if taken, terr := u.findObject(ctx); taken {
 				return terr

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"regexp"
+	"strings"
 )
 
 // regionHeader names the region of the bucket in Amazon's responses. Other servers name it only in the body of an error.
@@ -17,6 +18,18 @@ var (
 	regionElement = regexp.MustCompile(`<Region>([^<]*)</Region>`)
 	regionName    = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
 )
+
+// amazonRegion matches the usual endpoints, and those for FIPS, for IPv6 and in a VPC.
+var amazonRegion = regexp.MustCompile(
+	`(?:^|\.)s3(?:-fips)?[-.](?:dualstack\.)?([a-z]+(?:-[a-z]+)+-[0-9]+)(?:\.vpce)?\.amazonaws\.(?:com|com\.cn|eu)\.?$`)
+
+// regionOf returns the region in the name of Amazon's host, and else the default region.
+func regionOf(host string) string {
+	if m := amazonRegion.FindStringSubmatch(strings.ToLower(host)); m != nil {
+		return m[1]
+	}
+	return "us-east-1"
+}
 
 // regionError names the right region if the server has done so.
 func regionError(code string, h http.Header) error {

@@ -24,7 +24,7 @@ func TestWrongRegionIsNamed(t *testing.T) {
 		"not named":      {answerStatus(400, malformed), unknown},
 		"the own region": {inBody(malformed, "us-east-1"), unknown},
 		"a wild name":    {inBody(malformed, "hush hush"), unknown},
-		"another cause":  {inBody("InvalidRequest", "garage"), "status 400, BadRequest"},
+		"another cause":  {inBody("InvalidRequest", "garage"), "status 400, InvalidRequest"},
 	} {
 		s, _ := startFaultyServer(t, c.h)
 		if _, err := s.Stat(t.Context(), s.locator("k")); err == nil || !strings.HasSuffix(err.Error(), c.end) {

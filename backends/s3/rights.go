@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
+	"strings"
 
 	"glimpse/backends"
 
@@ -27,10 +29,14 @@ var rightsByOperation = map[string]string{
 	"ListParts":               "s3:ListMultipartUploadParts",
 }
 
+// kmsRight finds the action in Amazon's message. The rest of the message names the account, and stays out of errors.
+var kmsRight = regexp.MustCompile(`to perform:? (kms:[A-Za-z]{1,40})\b`)
+
 // deniedError says that the account may lack a right.
 type deniedError struct {
 	right   string
 	certain bool // false: the response has no body, so the credentials may be wrong instead
+	writes  bool
 }
 
 func (e deniedError) Error() string {
@@ -40,10 +46,12 @@ func (e deniedError) Error() string {
 	return "s3: the server refuses the credentials (status 403), or the account lacks the right " + e.right
 }
 
-// Is makes the lack of the right to write an ErrNotWritable.
+// Is makes a refused write an ErrNotWritable, and a missing right for a key an errKMS.
 func (e deniedError) Is(target error) bool {
-	return target == backends.ErrNotWritable && e.right == rightsByOperation["PutObject"]
+	return target == backends.ErrNotWritable && e.writes || target == errKMS && strings.HasPrefix(e.right, "kms:")
 }
+
+func isDenied(err error) bool { return errors.As(err, new(deniedError)) }
 
 // asDenied returns a deniedError if the response refuses the operation, and not the credentials. Otherwise it returns nil.
 func asDenied(err error, status int) error {
@@ -52,13 +60,21 @@ func asDenied(err error, status int) error {
 	if status != http.StatusForbidden || code != "AccessDenied" && code != "Forbidden" || !errors.As(err, &op) {
 		return nil
 	}
-	return deniedError{right: rightsByOperation[op.Operation()], certain: code == "AccessDenied"}
+	e := deniedError{right: rightsByOperation[op.Operation()], certain: code == "AccessDenied"}
+	e.writes = e.right == rightsByOperation["PutObject"]
+	answer, _ := errors.AsType[smithy.APIError](err) // it has the code
+	if m := kmsRight.FindStringSubmatch(answer.ErrorMessage()); m != nil {
+		e.right = m[1] + " for the encryption key"
+	} else if op.Operation() == "UploadPart" || op.Operation() == "CompleteMultipartUpload" {
+		e.right += ", and kms:Decrypt if KMS encrypts the bucket" // the beginning of the upload needs only the first
+	}
+	return e
 }
 
 // asOptional marks the refusal of a request that Glance never sends as errors.ErrUnsupported. Accounts and servers that
 // were set up for Glance may not permit these lists of unfinished uploads, and a retry can't succeed.
 func asOptional(err error) error {
-	if errors.As(err, new(deniedError)) {
+	if isDenied(err) {
 		return fmt.Errorf("%w: %w", errors.ErrUnsupported, err)
 	}
 	if errors.Is(err, errNotImplemented) {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -78,15 +77,14 @@ type Store struct {
 	https     bool
 	virtual   bool
 	noReplace bool
-	checksums bool // the SDK sends CRC32 checksums of parts
+	amazon    bool // the SDK sends and compares checksums by itself
 	// equalParts is set for Cloudflare R2. It refuses parts of different sizes, except for the last one.
-	equalParts bool
-	window     *backends.PartWindow
-	fallback   *backends.Fallback
-	// signsParts is set if the signature of a part must contain the hash of its bytes.
-	signsParts atomic.Bool
-	// omitsChecksums is set if the server refuses requests with checksums.
-	omitsChecksums atomic.Bool
+	equalParts  bool
+	window      *backends.PartWindow
+	fallback    *backends.Fallback
+	protections protections
+	// marksDeletions is set if the last deletion has only hidden the object behind a marker.
+	marksDeletions atomic.Bool
 	keys           atomic.Pointer[keyPair]
 	transport      *dial.Transport
 	uploads        http.RoundTripper // uses transport
@@ -104,6 +102,7 @@ var (
 	_ backends.Identifier    = (*Store)(nil)
 	_ backends.PlaceNamer    = (*Store)(nil)
 	_ backends.FallbackOwner = (*Store)(nil)
+	_ backends.VersionKeeper = (*Store)(nil)
 	_ keyUser                = (*Store)(nil)
 )
 
@@ -126,20 +125,10 @@ func isAmazon(host string) bool {
 	return strings.HasSuffix(host, ".amazonaws.com") || strings.HasSuffix(host, ".amazonaws.com.cn")
 }
 
-var amazonRegion = regexp.MustCompile(`(?:^|\.)s3[-.](?:dualstack\.)?([a-z]+(?:-[a-z]+)+-[0-9]+)\.amazonaws\.com(?:\.cn)?$`)
-
-// regionOf returns the region in the name of Amazon's host, as Glance does, and else the default region.
-func regionOf(host string) string {
-	if m := amazonRegion.FindStringSubmatch(strings.ToLower(host)); m != nil {
-		return m[1]
-	}
-	return "us-east-1"
-}
-
 // Region returns the region of the server.
 func (s *Store) Region() string { return s.config.Region }
 
-// newStore sends checksums only to Amazon, because older servers refuse them.
+// newStore lets the SDK add its checksums only for Amazon, because older servers refuse their form.
 func newStore(c Config, u *url.URL, amazon bool) (*Store, error) {
 	c.Timeout = cmp.Or(c.Timeout, httpread.DefaultTimeout)
 	if c.Region == "" {
@@ -149,7 +138,8 @@ func newStore(c Config, u *url.URL, amazon bool) (*Store, error) {
 	if c.PartSize < MinPart || c.PartSize > MaxPart {
 		return nil, fmt.Errorf("s3: part_size: %s is not between 5 MiB and 1 GiB", c.PartSize)
 	}
-	s := &Store{config: c, host: locationHost(u), https: u.Scheme == "https", checksums: amazon}
+	s := &Store{config: c, host: locationHost(u), https: u.Scheme == "https", amazon: amazon}
+	s.protections = newProtections(amazon, s.https)
 	s.equalParts = strings.HasSuffix(strings.ToLower(u.Hostname()), ".r2.cloudflarestorage.com")
 	var err error
 	if s.virtual, err = parseSwitch(c.URLFormat, amazon, Virtual, Path); err != nil {
@@ -234,10 +224,10 @@ func (s *Store) statObject(ctx context.Context, o objectRef) (backends.Info, err
 func (s *Store) headObject(ctx context.Context, o objectRef) (*s3.HeadObjectOutput, error) {
 	out, err := s.callAPI(ctx, s.config.Timeout, o.client.HeadObject, &s3.HeadObjectInput{Bucket: &o.bucket, Key: &o.key})
 	isBusy := errors.Is(err, errStatus503)
-	if !isBusy && !errors.As(err, new(otherStatusError)) {
+	if !isBusy && !isDenied(err) && !errors.As(err, new(otherStatusError)) {
 		return out, err
 	}
-	// Only the response to a GET has a body with the reason, such as SlowDown or a wrong region.
+	// Only the response to a GET has a body with the reason, such as SlowDown, a wrong region or a wrong clock.
 	in := &s3.GetObjectInput{Bucket: &o.bucket, Key: &o.key, Range: new("bytes=0-0")}
 	got, reason := s.callAPI(ctx, s.config.Timeout, o.client.GetObject, in)
 	if reason == nil {
@@ -249,7 +239,7 @@ func (s *Store) headObject(ctx context.Context, o objectRef) (*s3.HeadObjectOutp
 		}
 	}
 	isAnswer := errors.Is(reason, backends.ErrSlowDown) || errors.Is(reason, backends.ErrNotFound)
-	if errors.Is(reason, errRegion) || isBusy && isAnswer {
+	if namesRefusal(reason) && !isBusy || errors.Is(reason, errRegion) || isBusy && isAnswer {
 		return nil, reason
 	}
 	return nil, err
@@ -276,7 +266,11 @@ func (s *Store) Delete(ctx context.Context, at backends.Locator) error {
 	if _, err := s.statObject(ctx, o); err != nil {
 		return err
 	}
-	_, err = s.callAPI(ctx, s.config.Timeout, o.client.DeleteObject, &s3.DeleteObjectInput{Bucket: &o.bucket, Key: &o.key})
+	in := &s3.DeleteObjectInput{Bucket: &o.bucket, Key: &o.key}
+	out, err := s.callAPI(ctx, s.config.Timeout, o.client.DeleteObject, in)
+	if err == nil && o.bucket == s.config.Bucket {
+		s.marksDeletions.Store(aws.ToBool(out.DeleteMarker))
+	}
 	return err
 }
 

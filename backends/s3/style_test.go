@@ -46,11 +46,22 @@ func TestBucketPositionInURL(t *testing.T) {
 	}
 }
 
-// Glance derives the same regions.
 func TestRegionIsPartOfAmazonHost(t *testing.T) {
 	for host, want := range map[string]string{
 		"s3-eu-west-1.amazonaws.com": "eu-west-1", "s3.eu-central-1.amazonaws.com": "eu-central-1", "S3-cn-north-1.amazonaws.com.cn": "cn-north-1",
 		"s3.dualstack.us-gov-west-1.amazonaws.com": "us-gov-west-1", "s3.amazonaws.com": "us-east-1", "s3-eu-west-1.example.org": "us-east-1",
+
+		"s3-fips.us-east-2.amazonaws.com":                                  "us-east-2",
+		"s3-fips.dualstack.ca-central-1.amazonaws.com":                     "ca-central-1",
+		"s3-fips-us-gov-west-1.amazonaws.com":                              "us-gov-west-1",
+		"bucket.vpce-1a2b-5e6f.s3.eu-west-1.vpce.amazonaws.com":            "eu-west-1",
+		"bucket.vpce-1a2b-5e6f-eu-west-1a.s3.eu-west-1.vpce.amazonaws.com": "eu-west-1",
+		"bucket.vpce-1a2b-5e6f.s3-fips.us-west-2.vpce.amazonaws.com":       "us-west-2",
+		"bucket.vpce-1a2b-5e6f.s3.cn-north-1.vpce.amazonaws.com.cn":        "cn-north-1",
+		"s3.eusc-de-east-1.amazonaws.eu":                                   "eusc-de-east-1",
+		"s3.eu-west-1.amazonaws.com.":                                      "eu-west-1",
+		"s3-external-1.amazonaws.com":                                      "us-east-1",
+		"s3-fips.eu-west-1.amazonaws.com.example.org":                      "us-east-1",
 	} {
 		k := config("https://"+host, "AK", "SK")
 		if got := openStore(t, k).config.Region; got != want {
