@@ -284,7 +284,9 @@ func (s store) convertS3() {
 	s.copyPath("s3_store_cacert", "cacert")
 	s.copy("s3_store_create_bucket_on_put", "create_bucket", toFlag)
 	s.skip("s3_store_large_object_size s3_store_large_object_chunk_size s3_store_thread_pools", "Glimpse chooses the parts of an upload itself, see part_size")
-	s.skip("s3_store_enable_data_integrity_protection s3_store_request_checksum_calculation s3_store_response_checksum_validation", "Glimpse protects uploads by a checksum if the server supports that")
+	s.skip("s3_store_enable_data_integrity_protection s3_store_request_checksum_calculation",
+		"Glimpse finds out by itself which checksum the server needs, also for a bucket with Object Lock")
+	s.skip("s3_store_response_checksum_validation", "Glimpse compares the data of a store with the hashes of its images")
 }
 
 // checkLocations explains which Glance needs the credentials in the locations of images.
