@@ -199,21 +199,24 @@ func (c storeCheck) Run(ctx context.Context, out io.Writer) error {
 		if err != nil {
 			return err
 		}
+		checks, err := w.CheckEach(ctx, list)
+		if err != nil {
+			return err
+		}
 		t := newTable(out, "store", "type", "result", "took", "unfinished uploads")
 		var rows []storeCheckRow
 		failed, warnings := 0, ""
 		for _, st := range list {
-			start := time.Now()
-			report, result := w.CheckStore(ctx, st)
+			report := checks[st.ID]
 			for _, text := range report.Warnings {
 				warnings += fmt.Sprintf("warning: %s: %s\n", st.ID, text)
 			}
-			if result != nil {
+			if report.Err != nil {
 				failed++
 			}
 			r := storeCheckRow{
-				Store: st.ID, Type: st.Type, OK: result == nil, Result: describeCheck(st, result),
-				Took: time.Since(start), Warnings: report.Warnings,
+				Store: st.ID, Type: st.Type, OK: report.Err == nil, Result: describeCheck(st, report.Err),
+				Took: report.Took, Warnings: report.Warnings,
 			}
 			if n, err := strconv.Atoi(report.Unfinished); err == nil {
 				r.Unfinished = &n

@@ -267,6 +267,8 @@ func (t *ServiceTests) addTo(r *Report) {
 			r.Pass(test.Text)
 		case "not tested":
 			r.Skip(test.Text)
+		case "warning":
+			r.Note(test.Text)
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 // ServiceTest describes one test of another service by Check.
 type ServiceTest struct {
-	Result string // "tested", "failed" or "not tested"
+	Result string // "tested", "failed", "not tested" or "warning"
 	Text   string
 }
 
@@ -35,6 +35,9 @@ func (t *ServiceTests) Record(service, done string, err error) error {
 
 // Skip adds a test that was not made.
 func (t *ServiceTests) Skip(text string) { *t = append(*t, ServiceTest{"not tested", text}) }
+
+// Warn adds a limit of a service that works.
+func (t *ServiceTests) Warn(text string) { *t = append(*t, ServiceTest{"warning", text}) }
 
 // skipOthers adds the services of the configuration for which no test exists.
 func (t *ServiceTests) skipOthers(c config.Config) {

@@ -60,6 +60,7 @@ func CheckStore(ctx context.Context, st origin.Store, find FindImage) (r StoreRe
 	}
 	if err == nil {
 		checkList(ctx, st.Backend, &r)
+		checkVersions(ctx, st, &r)
 		r.Parents = countParents(ctx, st.Backend)
 	}
 	return r, err
@@ -133,6 +134,15 @@ func checkList(ctx context.Context, s backends.Store, r *StoreReport) {
 	err := backends.List(ctx, s, func(string, backends.Locator) error { return errFound })
 	if err != nil && !errors.Is(err, errFound) && !errors.Is(err, errors.ErrUnsupported) {
 		r.Warnings = append(r.Warnings, "glimpse db check can't list the store: "+err.Error())
+	}
+}
+
+// checkVersions follows the deletion of the test object.
+func checkVersions(ctx context.Context, st origin.Store, r *StoreReport) {
+	if s, ok := backends.As[backends.VersionKeeper](st.Backend); ok && IsWritable(st) {
+		if text := s.DescribeVersions(ctx); text != "" {
+			r.Warnings = append(r.Warnings, text)
+		}
 	}
 }
 

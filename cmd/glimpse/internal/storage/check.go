@@ -7,12 +7,14 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"time"
 
 	"glimpse/backends"
 	"glimpse/backends/open"
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/doctor"
 	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/proxy/operations"
@@ -78,8 +80,13 @@ func ConnectStores(ctx context.Context, c config.Config, db *sqlstore.DB, log *s
 			return errors.Join(append(errs, err)...)
 		}
 	}
+	isUntestable := func(st origin.Store) bool { return s.DB == nil && !doctor.IsWritable(st) }
+	checks, err := w.checkEach(ctx, c, slices.DeleteFunc(slices.Clone(s.list), isUntestable))
+	if err != nil {
+		return errors.Join(append(errs, err)...)
+	}
 	for _, st := range s.list {
-		if s.DB == nil && !doctor.IsWritable(st) {
+		if isUntestable(st) {
 			tests.Skip("store " + st.ID + ": it is read-only, and no image is known without the database")
 			continue
 		}
@@ -87,13 +94,52 @@ func ConnectStores(ctx context.Context, c config.Config, db *sqlstore.DB, log *s
 		if !doctor.IsWritable(st) {
 			done = "read an image, if the store has one"
 		}
-		if _, err := w.CheckStore(ctx, st); errors.Is(err, backends.ErrVacant) {
+		check := checks[st.ID]
+		if errors.Is(check.Err, backends.ErrVacant) {
 			tests.Skip("store " + st.ID + ": " + backends.ErrVacant.Error())
-		} else if tests.Record("store "+st.ID, done, err) != nil {
-			errs = append(errs, fmt.Errorf("stores.%s: %w", st.ID, err))
+		} else if tests.Record("store "+st.ID, done, check.Err) != nil {
+			errs = append(errs, fmt.Errorf("stores.%s: %w", st.ID, check.Err))
+		}
+		for _, text := range check.Warnings {
+			tests.Warn("store " + st.ID + ": " + text)
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// StoreCheck is the result of CheckStore.
+type StoreCheck struct {
+	doctor.StoreReport
+	Err  error
+	Took time.Duration
+}
+
+// CheckEach tests several stores at the same time, and returns the results by id. It fails only if ctx ends early.
+func (a *Admin) CheckEach(ctx context.Context, list []origin.Store) (map[string]StoreCheck, error) {
+	return a.checkEach(ctx, a.owner.Config, list)
+}
+
+func (a *Admin) checkEach(ctx context.Context, c config.Config, list []origin.Store) (map[string]StoreCheck, error) {
+	jobs, configs := make([]Job, len(list)), diagnosis.DecodeStores(c)
+	for i, st := range list { // a test would count the test object of another store in its place as unfinished
+		if oc := configs[st.ID]; oc.Driver != nil {
+			place := oc.Place()
+			if jobs[i].names = place.Folders; place.Container != "" {
+				jobs[i].names = []string{place.Server + " " + place.Container}
+			}
+		}
+	}
+	results, byID := make([]StoreCheck, len(list)), map[string]StoreCheck{}
+	err := RunJobs(ctx, jobs, func(ctx context.Context, i int) error {
+		start := time.Now()
+		report, err := a.CheckStore(ctx, list[i])
+		results[i] = StoreCheck{report, err, time.Since(start)}
+		return nil // RunJobs would repeat a failed test, and so hide the fault or wait twice
+	}, func(i int, _ error) error {
+		byID[list[i].ID] = results[i]
+		return nil
+	})
+	return byID, err
 }
 
 // CheckStore tests a store; see doctor.CheckStore.
