@@ -85,7 +85,10 @@ func TestPartsGetChecksumThatServerWants(t *testing.T) {
 		{"TLS", true, &pickyServer{knowsCRC32: true}, "plain plain plain"},
 		{"TLS, no checksums", true, &pickyServer{refusesCRC32: "begin"}, "plain plain plain"},
 		{"TLS, lock", true, &pickyServer{needs: "+", knowsCRC32: true}, "plain! plain+md5 plain+crc plain+crc"},
-		{"TLS, lock, CRC32 ignored", true, &pickyServer{needs: "md5"}, "plain! plain+md5 plain+crc! plain+md5 plain+md5"},
+		{
+			"TLS, lock, CRC32 ignored", true, &pickyServer{needs: "md5"},
+			"plain! plain+md5 plain+crc! plain+md5 plain+md5",
+		},
 		{
 			"TLS, lock, announcement refused", true, &pickyServer{needs: "+", refusesCRC32: "begin"},
 			"plain! plain+md5 plain+md5 plain+md5",

@@ -19,25 +19,26 @@ func answerDenied(message string) http.HandlerFunc {
 }
 
 func TestErrorsNameTheirCause(t *testing.T) {
-	const denied = "User: arn:aws:iam::1:user/hush is not authorized to perform: %s on resource: arn:aws:kms:r:1:key/hush"
+	const all = "read stat part"
+	const denied = "User: hush is not authorized to perform: %s on resource: arn:aws:kms:r:1:key/hush"
 	for name, c := range map[string]struct {
 		h           http.HandlerFunc
 		calls       string
 		want, avoid string
 		hasRemedy   bool
 	}{
-		"disabled key": {answerStatus(400, "KMS.DisabledException"), "read stat part", "KMS.DisabledException", "", true},
+		"disabled key": {answerStatus(400, "KMS.DisabledException"), all, "KMS.DisabledException", "", true},
 		"missing key":  {answerStatus(404, "kms:KeyNotFound"), "read part", "kms:KeyNotFound", "", true},
 		"right for the key": {
-			answerDenied(fmt.Sprintf(denied, "kms:Decrypt")), "read stat part", "right kms:Decrypt", "Object", false,
+			answerDenied(fmt.Sprintf(denied, "kms:Decrypt")), all, "right kms:Decrypt", "Object", false,
 		},
-		"right for objects": {answerDenied(fmt.Sprintf(denied, "s3:GetObject")), "read stat", "s3:GetObject", "kms", false},
-		"no message":        {answerDenied("hush"), "part", "s3:PutObject, and kms:Decrypt if", "", false},
-		"clock":             {answerStatus(403, "RequestTimeTooSkewed"), "read stat part", "clocks", "right", false},
-		"unknown account":   {answerStatus(403, "InvalidAccessKeyId"), "read stat part", "InvalidAccessKeyId", "", false},
-		"expired token":     {answerStatus(400, "ExpiredToken"), "read stat part", "ExpiredToken", "", false},
-		"busy KMS":          {answerStatus(400, "KMS.ThrottlingException"), "read", backends.ErrSlowDown.Error(), "", false},
-		"wild code":         {answerStatus(400, "KMS.hush hush"), "read stat part", "unnamed", "", false},
+		"other right":     {answerDenied(fmt.Sprintf(denied, "s3:GetObject")), "read stat", "s3:GetObject", "kms", false},
+		"no message":      {answerDenied("hush"), "part", "s3:PutObject, and kms:Decrypt if", "", false},
+		"clock":           {answerStatus(403, "RequestTimeTooSkewed"), all, "clocks", "right", false},
+		"unknown account": {answerStatus(403, "InvalidAccessKeyId"), all, "InvalidAccessKeyId", "", false},
+		"expired token":   {answerStatus(400, "ExpiredToken"), all, "ExpiredToken", "", false},
+		"busy KMS":        {answerStatus(400, "KMS.ThrottlingException"), "read", backends.ErrSlowDown.Error(), "", false},
+		"wild code":       {answerStatus(400, "KMS.hush hush"), all, "unnamed", "", false},
 	} {
 		s, _ := startFaultyServer(t, c.h)
 		s.config.Retries = 0

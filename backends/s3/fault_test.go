@@ -183,7 +183,8 @@ func TestSilentServerTimesOut(t *testing.T) {
 			"read": func() error { _, err := read(t.Context(), s, s.locator("k"), "", 0, -1); return err },
 			"stat": func() error { _, err := s.Stat(t.Context(), s.locator("k")); return err },
 			"part": func() error {
-				_, err := (&upload{s: s, key: "k", id: "i"}).sendPartOnce(t.Context(), 1, [][]byte{make([]byte, 1000)}, protection{})
+				u := &upload{s: s, key: "k", id: "i"}
+				_, err := u.sendPartOnce(t.Context(), 1, [][]byte{make([]byte, 1000)}, protection{})
 				return err
 			},
 		} {

@@ -22,7 +22,8 @@ import (
 func createLockedBucket(t *testing.T, s *Store) {
 	t.Helper()
 	bucket := &s.config.Bucket
-	_, err := s.client().CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: bucket, ObjectLockEnabledForBucket: new(true)})
+	in := &s3.CreateBucketInput{Bucket: bucket, ObjectLockEnabledForBucket: new(true)}
+	_, err := s.client().CreateBucket(t.Context(), in)
 	testkit.Must(t, err)
 	retention := &types.DefaultRetention{Mode: types.ObjectLockRetentionModeGovernance, Days: new(int32(1))}
 	_, err = s.client().PutObjectLockConfiguration(t.Context(), &s3.PutObjectLockConfigurationInput{

@@ -20,7 +20,8 @@ func (s *Store) DescribeVersions(ctx context.Context) string {
 		}
 	}
 	const text = "the bucket keeps versions, so the data of deleted images stays in it and takes space. " +
-		"Give the bucket the lifecycle rule NoncurrentVersionExpiration for all objects, or use a bucket without versions"
+		"Give the bucket the lifecycle rule NoncurrentVersionExpiration for all objects, " +
+		"or use a bucket without versions"
 	in := &s3.GetBucketLifecycleConfigurationInput{Bucket: bucket}
 	out, err := s.callAPI(ctx, limit, s.client().GetBucketLifecycleConfiguration, in)
 	switch {
