@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
+	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 	"glimpse/registry/sqlstore/internal/engine"
@@ -38,6 +39,17 @@ func TestSQLiteFindsExistingImagesByID(t *testing.T) {
 	step := func(c []engine.Cell) (string, error) { return c[3].String, nil }
 	plan, err := engine.QueryRows(t.Context(), db.pool, step, "EXPLAIN QUERY PLAN "+existingImages+engine.InList(ids), engine.AppendStrings(nil, ids)...)
 	if err != nil || !strings.Contains(strings.Join(plan, "\n"), "sqlite_autoindex_images_1 (id=?)") {
+		t.Errorf("%q, %v", plan, err)
+	}
+}
+
+func TestSQLiteFindsTasksByImage(t *testing.T) {
+	db := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t)})
+	where := db.filterTasks(registry.TaskQuery{ImageID: "i", Owner: "p"}).Join()
+	step := func(c []engine.Cell) (string, error) { return c[3].String, nil }
+	query := "EXPLAIN QUERY PLAN SELECT " + taskColumns + taskTables + " WHERE " + where.SQL
+	plan, err := engine.QueryRows(t.Context(), db.pool, step, query, where.Args...)
+	if err != nil || !strings.Contains(strings.Join(plan, "\n"), "ix_tasks_image_id") {
 		t.Errorf("%q, %v", plan, err)
 	}
 }

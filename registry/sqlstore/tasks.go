@@ -45,9 +45,6 @@ func (db *DB) Task(ctx context.Context, id string) (registry.Task, error) {
 // Tasks returns one page of tasks.
 func (db *DB) Tasks(ctx context.Context, q registry.TaskQuery) ([]registry.Task, error) {
 	defer db.pool.Observe("tasks")()
-	if _, err := db.deleteExpiredTasks(ctx); err != nil {
-		return nil, err
-	}
 	key, order, after := cmp.Or(q.SortKey, "created_at"), " DESC", " < "
 	if !slices.Contains(taskSortKeys, key) {
 		return nil, image.Errorf(image.Invalid, "Unable to sort tasks by %.64q.", key)
@@ -55,12 +52,7 @@ func (db *DB) Tasks(ctx context.Context, q registry.TaskQuery) ([]registry.Task,
 	if q.Ascending {
 		order, after = " ASC", " > "
 	}
-	where := engine.Conditions{{SQL: "t.deleted = 0"}, {SQL: "(t.expires_at IS NULL OR t.expires_at > ?)", Args: []any{db.dialect.FormatTime(time.Now())}}}
-	for column, value := range map[string]string{"owner": q.Owner, "type": q.Type, "status": string(q.Status), "image_id": q.ImageID} {
-		if value != "" {
-			where = append(where, engine.EqualsAny("t."+column, value))
-		}
-	}
+	where := db.filterTasks(q)
 	sortBy := "COALESCE(t." + key + ", '')"
 	if q.Marker != "" {
 		marker, err := engine.QueryRow(ctx, db.pool, "SELECT "+sortBy+" FROM tasks t WHERE t.id = ? AND t.deleted = 0", q.Marker)
@@ -74,10 +66,27 @@ func (db *DB) Tasks(ctx context.Context, q registry.TaskQuery) ([]registry.Task,
 	return tasks, db.pool.Wrap(ctx, "tasks", err)
 }
 
+// filterTasks returns the conditions for the filters of a query.
+func (db *DB) filterTasks(q registry.TaskQuery) (where engine.Conditions) {
+	table := "t."
+	if q.ImageID != "" {
+		where = append(where, engine.EqualsAny("t.image_id", q.ImageID))
+		table = "+t." // otherwise SQLite may choose the index of another column, and read all tasks
+	}
+	where.Add(table+"deleted = 0 AND (t.expires_at IS NULL OR t.expires_at > ?)", db.dialect.FormatTime(time.Now()))
+	for column, value := range map[string]string{"owner": q.Owner, "type": q.Type, "status": string(q.Status)} {
+		if value != "" {
+			where = append(where, engine.EqualsAny(table+column, value))
+		}
+	}
+	return where
+}
+
 // expiryBatch is the number of expired tasks per transaction.
 const expiryBatch = 1000
 
-// deleteExpiredTasks soft-deletes at most expiryBatch tasks, as Glance does.
+// deleteExpiredTasks soft-deletes at most expiryBatch tasks, as Glance does. No index has the expiry, so this reads all
+// tasks. Requests therefore only skip the expired ones.
 func (db *DB) deleteExpiredTasks(ctx context.Context) (int, error) {
 	at, err := db.pool.Now(ctx, db.pool)
 	if err != nil {
