@@ -17,9 +17,9 @@ const (
 // directory is away. They also apply if no user waits: a node that is not ready gets no requests.
 var refusalFirstDelays = []time.Duration{5 * time.Second, 25 * time.Second}
 
-// Refusal delays the next login after Keystone has refused a password. Keystone can lock an account after a few such
-// logins of all nodes together, and forgets them only after a successful one. The lock also stops the nodes that have
-// the right password. The zero value delays nothing. Several goroutines may use a Refusal.
+// Refusal delays the next login after Keystone or a database has refused a password. Both can lock an account after a
+// few such logins of all nodes together, and forget them only after a successful one. The lock also stops the nodes
+// that have the right password. The zero value delays nothing. Several goroutines may use a Refusal.
 type Refusal struct {
 	mu    sync.Mutex
 	err   error

@@ -46,8 +46,9 @@ func (h Health) outageProblem() Problem {
 	if h.RefusesLogin {
 		return Problem{
 			Kind: RegistryUnavailable, Subject: "login",
-			Cause:  "login refused by the database since " + h.RegistryOutage.UTC().Format(time.RFC3339) + "; known images are served for registry.outage_grace",
-			Remedy: "correct the user and the password in registry.url and reload the node, or repair the account in the database",
+			Cause: "login refused by the database since " + h.RegistryOutage.UTC().Format(time.RFC3339) + "; known images are served for registry.outage_grace",
+			Remedy: "correct the user and the password in registry.url, or repair the account in the database; " +
+				"then reload the node",
 		}
 	}
 	cause, remedy := cmp.Or(h.Registry, "the database")+" has not answered since "+h.RegistryOutage.UTC().Format(time.RFC3339), "restore it or the network to it"

@@ -44,11 +44,18 @@ func TestReloadAppliesNewLoginOfDatabase(t *testing.T) {
 	r.testNode = startReloadable(t, slog.New(slog.NewTextHandler(r.log, nil)), configure(name, "s3cret1"), nil, Reload{Requests: r.requests, Level: r.level})
 	r.upload("data")
 
-	run("ALTER USER NAME IDENTIFIED BY 's3cret2'", "KILL USER NAME")
-	testkit.Eventually(t, func() (bool, string) {
-		_, body := r.get("ops/status.json")
-		return strings.Contains(body, "login refused") && !strings.Contains(body, "don't restart"), body
-	})
+	changePassword := func() {
+		run("ALTER USER NAME IDENTIFIED BY 's3cret2'", "KILL USER NAME")
+		testkit.Eventually(t, func() (bool, string) {
+			_, body := r.get("ops/status.json")
+			return strings.Contains(body, "login refused") && !strings.Contains(body, "don't restart"), body
+		})
+	}
+	changePassword()
+	run("ALTER USER NAME IDENTIFIED BY 's3cret1'")
+	reload(name, "s3cret1", "the configuration was reloaded")
+	testkit.Must(t, r.db.Ping(t.Context())) // the reload has ended the pause
+	changePassword()
 	reload(name, "misspelt", "the new login does not work")
 	reload(name, "s3cret2", "the configuration was reloaded")
 	r.waitFor("ops/status.json", http.StatusOK, `"problems":[]`)

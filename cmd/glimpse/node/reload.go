@@ -207,7 +207,7 @@ func (r *reloader) renewKeystone(next config.Config) []storage.NewSecret {
 func (r *reloader) prepareLogin(ctx context.Context, next config.Config) (use func(), err error) {
 	n, c := r.node, r.node.withCurrentLogin()
 	if next.Registry.URL == c.Registry.URL || !sqlstore.DiffersOnlyInLogin(c.Registry.URL.Reveal(), next.Registry.URL.Reveal()) {
-		return nil, nil
+		return n.db.EndLoginPause, nil // the operator may have repaired the account
 	}
 	c.Registry.URL = next.Registry.URL
 	if err := storage.CheckLogin(ctx, c, n.settings); err != nil {

@@ -2,6 +2,7 @@
 //
 // A Pool watches its server, repeats the transactions that the server rolls back, and gives each error of a driver an image.Kind.
 // Other packages keep the Pool, and never its sql.DB, which Reconnect replaces. spares.go decides which idle connections stay open.
+// Each failure to connect is an outage; connect.go also delays the logins after a refusal.
 //
 // A Dialect has the differences between the engines; see mysql*.go and sqlite.go. The folders glance and migrations have the
 // tables for each dialect. The package schema creates these tables.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"glimpse/registry/dial"
 	"glimpse/registry/image"
 )
 
@@ -26,6 +27,7 @@ func (p *Pool) SetLogin(url string) error {
 	}
 	m := serverURL.FindStringSubmatch(url)
 	p.address.newLogin.Store(&login{image.Unescape(m[1]), image.Unescape(m[2])})
+	p.EndLoginPause()
 	return nil
 }
 
@@ -42,5 +44,5 @@ func (a address) applyLogin(_ context.Context, c *mysql.Config) error {
 
 // RefusesLogin reports whether the database is unreachable because the server refuses the account.
 func (p *Pool) RefusesLogin() bool {
-	return p.monitor != nil && hasNumber(p.monitor.cause(), refusedLogin...)
+	return p.monitor != nil && isRefusal(p.monitor.cause()) && p.Fault() == dial.Fault{}
 }

@@ -73,7 +73,8 @@ func (mysqlDialect) open(a address, dial dialFunc, patient bool) (*sql.DB, error
 	if a.triesTLS {
 		c = &optionalTLS{Connector: c, config: cfg, hadTLS: a.hadTLS}
 	}
-	sharing := &sharingConnector{Connector: setupConnector{sessionConnector{c, a.monitor}, a.setup}}
+	c = pausingConnector{sessionConnector{c, a.monitor}, a.pause}
+	sharing := &sharingConnector{Connector: setupConnector{c, a.setup}}
 	sharing.pool = sql.OpenDB(sharing)
 	return sharing.pool, nil
 }

@@ -15,6 +15,8 @@ func (mysqlDialect) classifyError(err error) errorClass {
 	var e *mysql.MySQLError
 	var n net.Error
 	switch {
+	case errors.As(err, new(connectError)):
+		return unavailable
 	case errors.As(err, &e) && isAbortedCommit(e):
 		return retryable
 	case errors.As(err, &e):
@@ -34,6 +36,10 @@ func isAbortedCommit(e *mysql.MySQLError) bool {
 // outsideGroup are the errors of a server that can't work with its Galera cluster (1047) or with its replication group.
 var outsideGroup = []uint16{1047, 3783, 3796, 3797, 3798, 3799}
 
+// refusedLater are refusals of the account that a statement can get in an open session: its rights or its database
+// have gone, its password has expired, or a proxy has logged in only now. Refused connections need no such list.
+var refusedLater = []uint16{1044, 1045, 1049, 1820}
+
 // classifyMySQLError classifies the error numbers of MySQL, MariaDB, Percona's servers and the proxies in front of them. An error
 // that can end without a change of the request must not be otherError: clients such as Nova repeat a 503, but not a 500.
 // Percona XtraDB Cluster reports its conflicts and outages with the numbers of Galera.
@@ -50,11 +56,10 @@ func classifyMySQLError(number uint16) errorClass {
 		return diskFull
 	case 1290, 1792, 1836, 1874, 1881, 1036, 3989: // the server, its transactions, InnoDB, a table or the database
 		return readOnly
-	case 1040, 1129, 1203, 1226, 1637, // too many connections or transactions
+	case 1040, 1203, 1226, 1637, // too many connections or transactions
 		1037, 1041, 1135, 1206, 3015, // too little memory, too many threads or locks
-		1042, 1043, 1044, 1045, 1049, 1130, 1820, 1862, 3118, 3159, 3955, // the server refuses the connection or the account
 		1053, 1077, 1079, 1080, 1152, 1184, 1927, 3032, 3168, 3169, 4031, // the server or the session ends
-		1081, 1154, 1155, 1156, 1157, 1158, 1159, 1160, 1161, // the network fails
+		1042, 1043, 1081, 1154, 1155, 1156, 1157, 1158, 1159, 1160, 1161, // the network fails
 		1180, 1181, 1598, 3100, // the replication or the binary log prevents the end of a transaction
 		3781, 3782, 4094, // a replication group changes its primary
 		1317, 1907, 1969, 3024, // killed, or too slow for ProxySQL, MariaDB or MySQL
@@ -67,7 +72,7 @@ func classifyMySQLError(number uint16) errorClass {
 	if number >= 2000 && number < 3000 {
 		return unavailable
 	}
-	if slices.Contains(outsideGroup, number) {
+	if slices.Contains(outsideGroup, number) || slices.Contains(refusedLater, number) {
 		return unavailable
 	}
 	return otherError

@@ -153,7 +153,10 @@ func (s session) readVariables(ctx context.Context) (_ map[string]string, err er
 	const names = "'autocommit', '" + groupName + "', '" + groupConsistency + "'"
 	rows, err := s.QueryContext(ctx, "SHOW VARIABLES WHERE Variable_name IN ("+names+")", nil)
 	if e, ok := errors.AsType[*mysql.MySQLError](err); ok && classifyMySQLError(e.Number) == otherError {
-		return nil, nil // a proxy, or a server with a damaged performance_schema, can run all other statements
+		// A proxy, or a server with a damaged performance_schema, can run all other statements. But the error can also
+		// be the refusal of a proxy's own login.
+		_, err = s.driverConn.ExecContext(ctx, probeQuery, nil)
+		return nil, err
 	}
 	if err != nil {
 		return nil, err

@@ -32,6 +32,9 @@ type Server interface {
 	RefusesLogin() bool
 	Fault() dial.Fault
 	SetLogin(url string) error
+	TryLogin(ctx context.Context, open func() error) error
+	EndLoginPause()
+	ShareAccount(nodes func() int)
 	RoundTrip() time.Duration
 	IsSlow() bool
 	IsFull() bool
@@ -58,7 +61,7 @@ func Open(ctx context.Context, cfg Config) (*Pool, error) {
 	if err != nil {
 		return nil, err
 	}
-	at.newLogin, at.hadTLS = new(atomic.Pointer[login]), new(atomic.Bool)
+	at.newLogin, at.hadTLS, at.pause = new(atomic.Pointer[login]), new(atomic.Bool), new(loginPause)
 	p := &Pool{Dialect: d, config: cfg, address: at, opened: time.Now(), turn: make(chan struct{}, 1)}
 	// The monitor would take the time of the first lookup for the silence of the server.
 	if host, _, _ := net.SplitHostPort(at.addr); at.network == "tcp" && !cfg.Held {

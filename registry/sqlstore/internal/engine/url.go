@@ -30,6 +30,7 @@ type address struct {
 	hadTLS                         *atomic.Bool           // a handshake has succeeded; all connections of a Pool share it
 	monitor                        *serverMonitor         // of the pool that opens the address; may be nil
 	newLogin                       *atomic.Pointer[login] // replaces user and password; nil, or without a value: they count
+	pause                          *loginPause            // all connections of a Pool share it
 	setup                          string                 // script for each new connection
 }
 
