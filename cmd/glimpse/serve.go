@@ -92,7 +92,14 @@ func (s serveCmd) check(ctx context.Context, out io.Writer, c config.Config, log
 // runNode starts a node, and returns when a signal has stopped it.
 func runNode(ctx context.Context, out io.Writer, sig nodeSignals, o node.Options) error {
 	c, log := o.Config, o.Log
+	// systemd starts a failed node again within seconds. A wait would block "systemctl start" and the installation of
+	// a package, without showing a cause.
+	o.WaitForDatabase = os.Getenv("NOTIFY_SOCKET") == ""
 	n, err := node.New(sig.drain, o)
+	if errors.Is(err, node.ErrStoppedWaiting) {
+		log.Info("stopped", "reason", err)
+		return nil
+	}
 	if err != nil {
 		return err
 	}

@@ -28,6 +28,9 @@ type Options struct {
 	Log    *slog.Logger
 	Reload Reload
 
+	// WaitForDatabase makes New wait until the database answers or its context ends.
+	WaitForDatabase bool
+
 	Version   string     // of the program
 	RecentLog *RecentLog // receives the log; nil: support reports have no log
 
@@ -45,7 +48,7 @@ func New(ctx context.Context, o Options) (*Node, error) {
 	n.program.droppedLogLines, n.metrics = o.DroppedLogLines, newMetrics(prometheus.NewRegistry())
 	n.log = slog.New(n.program.warnings.Attach(o.Log.Handler()))
 	n.questions, n.stores = questions{}, &storage.Stores{}
-	n.toClients = n.trackClients()
+	n.toClients, n.wait.enabled = n.trackClients(), o.WaitForDatabase
 	n.reloader = reloader{Reload: o.Reload, node: n, startFiles: diagnosis.ReadStartFiles(o.Config)}
 	n.reloader.latest.Store(&o.Config)
 	n.sendRate.SetLimit(int64(o.Config.Limits.SendRate))
@@ -64,16 +67,23 @@ func New(ctx context.Context, o Options) (*Node, error) {
 	}
 	last := []step{n.openRenewal, n.openOperatorAPI, n.listen, n.joinCluster}
 
-	for _, open := range slices.Concat(first, images, last) {
-		if err := open(ctx); err != nil {
-			return nil, errors.Join(err, n.close(ctx))
-		}
+	if err := runSteps(ctx, slices.Concat(first, images, last)); err != nil {
+		return nil, errors.Join(err, n.close(ctx))
 	}
 	return n, nil
 }
 
 // step opens some parts of a node. They can use the parts of earlier steps, and are closed before them.
 type step func(context.Context) error
+
+func runSteps(ctx context.Context, steps []step) error {
+	for _, open := range steps {
+		if err := open(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // openFolder checks the machine and reserves the data folder for this node.
 func (n *Node) openFolder(ctx context.Context) error {
@@ -125,13 +135,11 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 	if n.notifier.targets, err = openTargets(c.Notifications); err != nil {
 		return err
 	}
-	if err := n.openDatabase(ctx); err != nil {
+	//mutate:replace cmd/glimpse.TestRestoredCopyDeletesNothingBeforeClaim , n.joinOwners =>
+	if err := n.waitForDatabase(ctx, n.openDatabase, n.joinOwners); err != nil {
 		return err
 	}
-	//mutate:replace cmd/glimpse.TestRestoredCopyDeletesNothingBeforeClaim n.joinOwners(ctx) => error(nil)
-	if err := n.joinOwners(ctx); err != nil {
-		return err
-	}
+	n.inBackground(func(context.Context) { n.db.ShareAccount(n.countNodes) })
 	n.inBackground(func(ctx context.Context) {
 		if pause.For(ctx, n.work.indexDelay) == nil {
 			n.db.AddOwnIndexes(ctx, n.id)
@@ -156,6 +164,9 @@ func (n *Node) openOperatorAPI(ctx context.Context) (err error) {
 	routes := append(n.opsRoutes, cacheVerification{n.cacheAuditor, n.runner}.registerHandlers, n.status.Register, n.registerSupport)
 	if n.cluster != nil {
 		routes = append(routes, n.registerClusterCommands)
+	}
+	if err := n.wait.end(); err != nil {
+		return err
 	}
 	if n.ops, err = newOpsServer(ctx, c, n.metrics.reg, &n.health, n.runner, n.log, routes...); err != nil {
 		return err

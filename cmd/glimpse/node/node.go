@@ -57,6 +57,7 @@ type Node struct {
 	db         *sqlstore.DB
 	saved      *offline.Records // nil: the node saves no records for an outage
 	offline    *offlineStart    // nil: the node has started with its database
+	wait       startWait
 	settings   storage.ClusterSettings
 	stores     *storage.Stores
 	cache      *cachestore.Store
@@ -117,14 +118,17 @@ func (n *Node) inBackground(run func(context.Context)) {
 
 func (n *Node) onClose(fn func(context.Context) error) { n.closers = append(n.closers, fn) }
 
-func (n *Node) close(ctx context.Context) error {
+func (n *Node) close(ctx context.Context) error { return n.closeFrom(ctx, 0) }
+
+// closeFrom closes all parts but those that were opened first.
+func (n *Node) closeFrom(ctx context.Context, kept int) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
 	var errs []error
-	for _, fn := range slices.Backward(n.closers) {
+	for _, fn := range slices.Backward(n.closers[kept:]) {
 		errs = append(errs, n.stopStep(func() error { return fn(ctx) }))
 	}
-	n.closers = nil
+	n.closers = n.closers[:kept]
 	return errors.Join(errs...)
 }
 

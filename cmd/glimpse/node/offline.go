@@ -75,7 +75,7 @@ func (n *Node) openDatabase(ctx context.Context) (err error) {
 	}
 	n.db, err = storage.OpenDB(opening, n.config, n.log, n.metrics.observeQuery, storage.EventTargets(n.config)...)
 	//mutate:replace TestSiteDoesNotWaitForSilentNameServers ctx.Err() == nil => true
-	if n.saved != nil && ctx.Err() == nil && (sqlstore.IsAbsent(err) || errors.Is(err, context.DeadlineExceeded)) {
+	if n.saved != nil && ctx.Err() == nil && isAway(err) {
 		err = n.startOffline(ctx, err)
 	}
 	if err != nil {
@@ -175,7 +175,11 @@ func (s *imageService) awaitDatabase(ctx context.Context) {
 
 // completeStart does what the start has left out, on connections of its own.
 func (s *imageService) completeStart(ctx context.Context) error {
-	db, err := storage.OpenDB(ctx, s.withCurrentLogin(), slog.New(slog.DiscardHandler), nil)
+	var db *sqlstore.DB
+	err := s.db.TryLogin(ctx, func() (err error) {
+		db, err = storage.OpenDB(ctx, s.withCurrentLogin(), slog.New(slog.DiscardHandler), nil)
+		return err
+	})
 	if err != nil {
 		return err
 	}

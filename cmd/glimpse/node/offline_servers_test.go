@@ -129,7 +129,13 @@ func TestSiteStartsWithoutItsDatabase(t *testing.T) {
 	}
 	stop(b)
 
+	run("ALTER USER NAME IDENTIFIED BY 'other'")
 	cut = openLink(t, u.Host, server)
+	testkit.WaitUntil(t, "the node pauses after its refused login", func() bool {
+		return strings.Contains(a.db.TryLogin(t.Context(), func() error { return io.EOF }).Error(), "Access denied")
+	})
+	run("ALTER USER NAME IDENTIFIED BY 's3cret'")
+	a.db.EndLoginPause()
 	testkit.WaitUntil(t, "the node works with the database", func() bool {
 		owner.expect(200, "GET", shared+"/file", "")
 		return a.db.CheckMember(t.Context()) == nil
