@@ -15,7 +15,7 @@ func TestWaitingNodeStartsWhenDatabaseAnswers(t *testing.T) {
 	url := testenv.MariaDB(t)
 	resume := testenv.PauseMariaDB(t)
 	n, refused := startWithDatabase(t, url), startWithDatabase(t, strings.Replace(url, "@", "wrong@", 1))
-	n.log.WaitFor(t, "waits for its database")
+	n.log.WaitFor(t, "waits for its database", "does not answer")
 	refused.log.WaitFor(t, "waits for its database")
 	awaitStatus(t, n.monitoring+"/livez", http.StatusOK)
 	resume()

@@ -73,7 +73,8 @@ func (n *Node) openDatabase(ctx context.Context) (err error) {
 		opening, cancel = context.WithTimeout(ctx, databasePatience)
 		defer cancel()
 	}
-	n.db, err = storage.OpenDB(opening, n.config, n.log, n.metrics.observeQuery, storage.EventTargets(n.config)...)
+	log := slog.New(attemptLog{n.log.Handler(), &n.wait})
+	n.db, err = storage.OpenDB(opening, n.config, log, n.metrics.observeQuery, storage.EventTargets(n.config)...)
 	//mutate:replace TestSiteDoesNotWaitForSilentNameServers ctx.Err() == nil => true
 	if n.saved != nil && ctx.Err() == nil && isAway(err) {
 		err = n.startOffline(ctx, err)

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"glimpse/cmd/glimpse/internal/listen"
@@ -33,6 +35,22 @@ type startWait struct {
 	enabled bool         // see Options.WaitForDatabase
 	server  *http.Server // answers health checks until the operator API takes its ports; nil: no wait has begun
 	serving sync.WaitGroup
+	logged  atomic.Pointer[sync.Map] // messages of the repeated attempts; nil: the node does not wait
+}
+
+// attemptLog logs each message only once during the wait: each attempt has a new pool, which reports the same fault.
+type attemptLog struct {
+	slog.Handler
+	wait *startWait
+}
+
+func (l attemptLog) Handle(ctx context.Context, r slog.Record) error {
+	if logged := l.wait.logged.Load(); logged != nil {
+		if _, isRepeated := logged.LoadOrStore(r.Message, true); isRepeated {
+			return nil
+		}
+	}
+	return l.Handler.Handle(ctx, r)
 }
 
 // waitForDatabase repeats steps until the database answers. A refusal ends the start, because time does not repair it.
@@ -40,6 +58,7 @@ func (n *Node) waitForDatabase(ctx context.Context, steps ...step) error {
 	_, isFile := sqlstore.SQLitePath(n.config.Registry.URL.Reveal())
 	var logged error
 	var loggedAt time.Time
+	defer n.wait.logged.Store(nil)
 	for {
 		opened := len(n.closers)
 		err := runSteps(ctx, steps)
@@ -49,6 +68,7 @@ func (n *Node) waitForDatabase(ctx context.Context, steps ...step) error {
 		case !n.wait.enabled || isFile || n.offline != nil || !isAway(err):
 			return err
 		}
+		n.wait.logged.CompareAndSwap(nil, new(sync.Map))
 		if err := n.closeFrom(ctx, opened); err != nil {
 			return err
 		}

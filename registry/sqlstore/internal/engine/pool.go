@@ -11,6 +11,8 @@ import (
 
 	"glimpse/registry/dial"
 	"glimpse/registry/meter"
+
+	"github.com/go-sql-driver/mysql"
 )
 
 // Config configures a Pool. All fields except Held are required.
@@ -78,6 +80,9 @@ func Open(ctx context.Context, cfg Config) (*Pool, error) {
 	err = p.Ping(ctx)
 	for i := 0; i < rechecks && err == nil && p.roundTrip.isFar() && p.RoundTrip() < slowProbeTime; i++ {
 		err = p.Ping(ctx)
+	}
+	if errors.Is(err, mysql.ErrInvalidConn) && errors.Is(p.monitor.cause(), errServerSilent) {
+		err = p.Wrap(ctx, "ping", p.monitor.cause()) // the monitor has closed the connection
 	}
 	if err != nil {
 		return nil, errors.Join(err, p.Close())
