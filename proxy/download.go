@@ -178,7 +178,7 @@ func (r *request) streamRange(m image.Image, d content, part byteRange, coding c
 		r.respondStream(b, part.n, pacer, cancel)
 	}
 	stream := r.responseStream
-	stream.transfer = r.server.transfers.add(m, false, part.n != d.Size, part.n, stream.delivered, stream.out)
+	stream.transfer = r.trackDownload(m, part.n, part.n != d.Size)
 	stream.redirected = r.wasRedirected()
 	stream.download = notifications.Download{
 		ImageID: m.ID, Owner: m.OwnerID(), ProjectID: r.caller.ProjectID, UserID: r.caller.UserID,

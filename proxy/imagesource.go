@@ -108,6 +108,7 @@ func (u upstreamImages) load(r *request) (image.Image, error) {
 	if err == nil && !ok {
 		err = imageNotFound(id)
 	}
+	r.imageName = f.Image.Name
 	return f.Image, err
 }
 

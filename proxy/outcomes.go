@@ -87,6 +87,7 @@ func (r *request) readsRecords() bool {
 
 func (r *request) nameCaller(t *history.Transfer) {
 	t.Project, t.User = r.caller.ProjectID, r.caller.UserID
+	t.ProjectName, t.UserName = r.caller.ProjectName, r.caller.UserName
 }
 
 // noteLocations finds out whether a download depends on the server of a user.
@@ -119,7 +120,7 @@ func (r *request) prepareTransferEnd() transferEnd {
 	e := transferEnd{entry: r.transfer, isProbe: string(r.http.QueryArgs().Peek(ticketParameter)) == probeTicket}
 	e.watch, e.isRecordRead, e.readsUsersData = r.watch, r.isRecordRead, r.readsUsersData
 	e.result = history.Result{
-		Outcome: r.outcome(code), Err: r.cause, HasOwnID: r.header(requestIDHeader) != r.id,
+		Outcome: r.outcome(code), Err: r.cause, HasOwnID: r.header(requestIDHeader) != r.id, Stored: r.storedBytes,
 		IsPart: code == fasthttp.StatusPartialContent || strings.HasSuffix(r.route, "/blocks") || strings.Contains(r.route, "/parts"),
 	}
 	if e.result.Outcome == history.Abandoned && r.server.ctx.Err() != nil {
@@ -131,7 +132,7 @@ func (r *request) prepareTransferEnd() transferEnd {
 	}
 	r.transfer.Update(func(t *history.Transfer) {
 		r.nameCaller(t)
-		t.Status = code
+		t.Status, t.ImageName = code, nameOrEmpty(r.imageName)
 		if target != nil {
 			t.Kind, t.Target = history.Redirect, target.Host
 		}

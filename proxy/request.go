@@ -49,6 +49,8 @@ type request struct {
 	responseStream *responseStream               // response body of a download
 	readsUsersData bool                          // see noteLocations
 	transfer       *history.Entry                // nil: the history ignores the request
+	imageName      *string                       // for transfer
+	storedBytes    int64                         // see history.Result.Stored
 	change         *change                       // nil: the history records no change
 	watch          *clientwatch.Watch            // of transfer; may be nil
 	hasLeft        bool                          // the client has left before the response
@@ -184,6 +186,7 @@ func (r *request) loadAnyImage(get recordReader) (image.Image, error) {
 		err = imageNotFound(id)
 	}
 	r.change.noteRecord(m)
+	r.imageName = m.Name
 	return m, err
 }
 

@@ -3,29 +3,38 @@ package proxy
 import (
 	"context"
 	"io"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"glimpse/proxy/clientconn"
+	"glimpse/proxy/identity"
 	"glimpse/proxy/operations"
 	"glimpse/registry/image"
+	"glimpse/registry/pause"
 )
 
 // Transfer is a running upload or download.
 type Transfer struct {
 	ImageID, ImageName string
+	Client             string // its address
+	Caller             identity.Identity
 	Upload             bool
 	Partial            bool  // a download of a part of the image
-	Done, Size         int64 // bytes; Size is -1 if the size of an upload is unknown
+	Done, Size         int64 // bytes that have arrived; Size is -1 if the size of an upload is unknown
 	Start              time.Time
+	Rate               int64         // bytes per second, in the last seconds
+	Idle               time.Duration // since the last byte; 0 unless the pause is unusual for this transfer
 }
 
-// transfer has the current value of Done in done.
+// transfer has the parts of a Transfer that never change.
 type transfer struct {
 	Transfer
-	done *atomic.Int64
-	out  *clientconn.Writer // nil for uploads
+	arrived func() int64
+	out     *clientconn.Writer // nil for uploads
+	rate    recentRate
 }
 
 // runningTransfers are the uploads and downloads that have not ended.
@@ -34,20 +43,25 @@ type runningTransfers struct {
 	all map[*transfer]struct{}
 }
 
-func (t *runningTransfers) add(
-	m image.Image, upload, partial bool, size int64, done *atomic.Int64, out *clientconn.Writer,
-) *transfer {
-	r := &transfer{Transfer{ImageID: m.ID, Upload: upload, Partial: partial, Size: size, Start: time.Now()}, done, out}
-	if m.Name != nil {
-		r.ImageName = *m.Name
+// addTransfer completes t with the image and the client of the request.
+func (r *request) addTransfer(m image.Image, t *transfer) *transfer {
+	t.ImageID, t.ImageName, t.Start = m.ID, nameOrEmpty(m.Name), time.Now()
+	t.Client, t.Caller = r.server.clientAddress(r.http), r.caller
+	running := &r.server.transfers
+	running.mu.Lock()
+	defer running.mu.Unlock()
+	if running.all == nil {
+		running.all = map[*transfer]struct{}{}
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.all == nil {
-		t.all = map[*transfer]struct{}{}
+	running.all[t] = struct{}{}
+	return t
+}
+
+func nameOrEmpty(name *string) string {
+	if name == nil {
+		return ""
 	}
-	t.all[r] = struct{}{}
-	return r
+	return *name
 }
 
 // remove ends a transfer. nil is allowed.
@@ -57,17 +71,55 @@ func (t *runningTransfers) remove(r *transfer) {
 	delete(t.all, r)
 }
 
-// Transfers returns the running uploads and downloads.
-func (s *Server) Transfers() []Transfer {
-	t := &s.transfers
+func (t *runningTransfers) list() []*transfer {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := make([]Transfer, 0, len(t.all))
-	for r := range t.all {
-		r.Done = r.done.Load()
-		all = append(all, r.Transfer)
+	return slices.Collect(maps.Keys(t.all))
+}
+
+func (t *transfer) measure() Transfer {
+	now := t.Transfer
+	now.Done, now.Rate, now.Idle = t.rate.add(time.Since(t.Start), t.arrived())
+	return now
+}
+
+// Transfers returns the running uploads and downloads. Their rates need MeasureTransfers.
+func (s *Server) Transfers() (all []Transfer) {
+	for _, t := range s.transfers.list() {
+		all = append(all, t.measure())
 	}
 	return all
+}
+
+// MeasureTransfers follows the progress of the transfers until ctx ends, so that the first call of Transfers already
+// has recent rates.
+func (s *Server) MeasureTransfers(ctx context.Context) {
+	for pause.For(ctx, rateStep) == nil {
+		for _, t := range s.transfers.list() {
+			t.measure()
+		}
+	}
+}
+
+// trackDownload lists the response body in Server.Transfers. Only the bytes that the client's machine has acknowledged
+// count, because the send buffer can hold the data of several minutes.
+func (r *request) trackDownload(m image.Image, size int64, isPart bool) *transfer {
+	conn, out, delivered := r.http.Conn(), r.responseStream.out, r.responseStream.delivered
+	var before uint64 // of earlier responses
+	if info := clientconn.TCPInfo(conn); info != nil {
+		before = info.Bytes_acked
+	}
+	return r.addTransfer(m, &transfer{Partial: isPart, Size: size, out: out, arrived: func() int64 {
+		info := clientconn.TCPInfo(conn)
+		if info == nil {
+			return delivered.Load()
+		}
+		acked := int64(info.Bytes_acked - before)
+		if delivered != &out.Sent { // the body is compressed
+			return int64(float64(delivered.Load()) * min(1, float64(acked)/float64(out.Sent.Load()+1)))
+		}
+		return min(acked, size) // the header and TLS add a few bytes
+	}})
 }
 
 // SendsImage reports whether a download of the image runs.
@@ -100,10 +152,12 @@ func (s *Server) ActiveDownloads() int {
 type storeFunc func(context.Context, operations.Upload) (image.Image, error)
 
 // trackUpload returns a function that lists the upload in Server.Transfers while store runs.
-func (s *Server) trackUpload(store storeFunc) storeFunc {
+func (r *request) trackUpload(store storeFunc) storeFunc {
 	return func(ctx context.Context, u operations.Upload) (image.Image, error) {
 		b := &countingReader{Reader: u.Body}
-		defer s.transfers.remove(s.transfers.add(u.Image, true, false, u.Announced, &b.count, nil))
+		t := r.addTransfer(u.Image, &transfer{Upload: true, Size: u.Announced, arrived: b.count.Load})
+		defer r.server.transfers.remove(t)
+		defer func() { r.storedBytes = b.count.Load() }()
 		u.Body = b
 		return store(ctx, u)
 	}

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"slices"
@@ -37,6 +38,19 @@ func TestRunningTransfersAreListed(t *testing.T) {
 	if len(l) != 2 || l[0].Partial || l[0].Upload || l[0].Size != 16<<20 || !l[1].Partial || l[1].Size != 16<<20-1 {
 		t.Errorf("%+v", l)
 	}
+	for _, d := range l {
+		// The send buffers have several MiB by now, but the clients' buffers are small.
+		if d.Client != "127.0.0.1" || d.Caller.ProjectID == "" || d.Done > 1<<20 {
+			t.Errorf("%+v", d)
+		}
+	}
+	_, err = io.CopyN(io.Discard, downloads[0].Body, 2<<20)
+	testkit.Must(t, err)
+	testkit.Eventually(t, func() (bool, string) {
+		l := n.server.Transfers()
+		hasArrived := func(d Transfer) bool { return !d.Partial && d.Done >= 2<<20 && d.Done < 3<<20 }
+		return slices.ContainsFunc(l, hasArrived), fmt.Sprintf("%+v", l)
+	})
 	for _, d := range downloads {
 		_, err := io.Copy(io.Discard, d.Body)
 		testkit.Must(t, err)

@@ -35,7 +35,7 @@ func (r *request) receiveImage(check func() (image.Image, int64, error), target 
 	if err != nil {
 		return err
 	}
-	return r.respondNoContent(r.receiveBody(m, size, target, r.server.trackUpload(store)))
+	return r.respondNoContent(r.receiveBody(m, size, target, r.trackUpload(store)))
 }
 
 // checkUpload makes all checks without the body, and before it if the client waits for "100 Continue".

@@ -137,6 +137,7 @@ func downloadFromUpstream(r *request) error {
 	if size, ok := r.wantsFormerFile(f.Image); ok {
 		f = f.WithSize(size)
 	}
+	r.imageName = f.Image.Name
 	r.allowCompression(f.Object())
 	err = r.sendData(f.Image, content{*f.Image.Size, f.ETag, f.OpenOrRefuse})
 	//mutate:replace TestClientGetsFileWithoutCache !errors.Is(err, chunk.ErrUnavailable) => true

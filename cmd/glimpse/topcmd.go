@@ -70,7 +70,8 @@ func watchStatus(ctx context.Context, n *opsapi.Client, in, out *os.File, r stat
 		if lost != nil {
 			connection = "NO CONNECTION since " + received.Format(time.TimeOnly) + ", old values"
 		}
-		quit, err := waitForKey(ctx, in, time.Duration(r.Refresh)*time.Second, func() error { return drawScreen(out, connection, r) })
+		draw := func() error { return drawScreen(out, connection, r, lost != nil) }
+		quit, err := waitForKey(ctx, in, time.Duration(r.Refresh)*time.Second, draw)
 		if quit || err != nil {
 			return err
 		}
@@ -84,12 +85,12 @@ func watchStatus(ctx context.Context, n *opsapi.Client, in, out *os.File, r stat
 }
 
 // drawScreen writes the report. Its first line is inverted and also shows the state of the connection.
-func drawScreen(out *os.File, connection string, r status.Report) error {
+func drawScreen(out *os.File, connection string, r status.Report, isStale bool) error {
 	width, height, err := term.GetSize(int(out.Fd()))
 	if err != nil {
 		return err
 	}
-	lines := status.Screen{Width: width, Height: height, ASCII: !hasUTF8()}.Format(r)
+	lines := status.Screen{Width: width, Height: height, ASCII: !hasUTF8(), IsStale: isStale}.Format(r)
 	head := text.Trim(connection+"  "+lines[0], width)
 	var b strings.Builder
 	b.WriteString("\x1b[H\x1b[7m" + text.Pad(head, width, ' ') + "\x1b[0m")

@@ -19,7 +19,7 @@ func printWelcome(out io.Writer, c config.Config) {
 	program, api := programName(), "http://"+c.Listen.API
 	fmt.Fprintf(out, "Glimpse serves images on %s (data in %s). Ctrl-C stops it.\n", api, c.DataDir)
 	fmt.Fprintf(out, "See the cache at work on %s.\n\n", opsURL(c))
-	if c.Auth.Mode != "none" && c.Auth.Mode != "local" || c.Registry.Upstream != "" {
+	if c.NeedsLogin() {
 		fmt.Fprintf(out, "Next, with your OpenStack login:\n  %s image list --endpoint %s\n\n", program, api)
 		return
 	}

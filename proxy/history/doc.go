@@ -3,7 +3,8 @@
 // A transfer is an Entry from its first moment (log.go). At its end, it becomes a line of text (line.go), which Run appends to
 // the newest file of the folder (files.go). Many small requests of one client become one line. A summary keeps the sums of the
 // last week and the last download of each image, also after their lines have gone (summary.go). Failing tells whether transfers
-// keep failing, also if the history is turned off (failures.go). Starts, crashes and problems are events (events.go).
+// keep failing, also if the history is turned off (failures.go). The last complete uploads stay in memory too
+// (uploads.go). Starts, crashes and problems are events (events.go).
 // The changes of records are the lines of a second Log, with its own files and limits (changes.go).
 //
 // Guarantees:

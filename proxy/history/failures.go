@@ -106,8 +106,7 @@ func (l *Log) LastFailures(n int) (all []Transfer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, f := range slices.Backward(l.failures[max(0, len(l.failures)-n):]) {
-		f.Image = clean(f.Image, maxName)
-		all = append(all, f.Transfer)
+		all = append(all, f.withShortNames())
 	}
 	return all
 }

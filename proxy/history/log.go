@@ -70,6 +70,7 @@ type Log struct {
 	files     []file
 	summary   summary
 	failures  failures
+	uploads   uploads
 	timeouts  recordTimeouts
 	forwards  forwards
 
@@ -151,6 +152,13 @@ func (e *Entry) Update(change func(*Transfer)) {
 	}
 }
 
+// NameImage sets Transfer.ImageName. nil is allowed.
+func (e *Entry) NameImage(name *string) {
+	if name != nil {
+		e.Update(func(t *Transfer) { t.ImageName = *name })
+	}
+}
+
 // CountWith names the counter of the bytes so far, for data that the meter does not see.
 func (e *Entry) CountWith(bytes *atomic.Int64) { e.Update(func(*Transfer) { e.bytes = bytes }) }
 
@@ -187,6 +195,8 @@ type Result struct {
 	// IsPart says that further requests may continue the transfer. They must have the same request id, unless HasOwnID says
 	// that the node has made the id.
 	IsPart, HasOwnID bool
+	// Stored is the size of the whole upload that this request has completed, with the bytes of all its parts.
+	Stored int64
 }
 
 // End records the end of a transfer.
@@ -206,6 +216,7 @@ func (e *Entry) End(r Result) {
 	t.Outcome, t.Bytes, t.Error = r.Outcome, cmp.Or(r.Bytes, t.Bytes), text
 	//mutate:delete TestOnlyLastingFaultsOfServiceAreFailing
 	l.failures.add(failure{Transfer: t})
+	l.uploads.add(t, r)
 	l.timeouts.add(t)
 	l.forwards.add(t)
 	//mutate:replace TestRefusalsPushNothingOut !l.isWithinRate(t) => false

@@ -79,6 +79,8 @@ type Transfer struct {
 	Forwarded string `json:",omitzero"`
 	// IsForCopy marks a download that only copies the image to another place. No line has this field.
 	IsForCopy bool `json:"-"`
+	// No line has the names either. They are for LastFailures and LastUploads, also after the deletion of the image.
+	ImageName, ProjectName, UserName string `json:",omitzero"`
 }
 
 // End returns the time of the last byte.

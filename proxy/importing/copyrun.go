@@ -108,6 +108,7 @@ func (r *copyRun) run(parent context.Context) {
 	})
 	entry := s.cfg.History.Begin(history.Transfer{Kind: history.Copy, Image: r.m.ID, Project: r.m.OwnerID(), Target: r.job.Store})
 	entry.CountWith(&r.copied)
+	entry.NameImage(r.m.Name)
 	err := r.copy(entry.Attach(ctx), limited)
 	entry.End(history.Result{Outcome: s.outcomeOfCopy(ctx, r.m, err), Err: err})
 	stop()

@@ -26,6 +26,7 @@ import (
 func (s *Service) execute(ctx context.Context, j *job) error {
 	p := j.parameters()
 	m, err := s.loadImage(ctx, j)
+	j.imageName = m.Name
 	switch {
 	case err != nil:
 		return err

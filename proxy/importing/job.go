@@ -34,6 +34,7 @@ type job struct {
 	copied atomic.Int64 // bytes
 	waits  atomic.Bool  // for a slot
 
+	imageName *string // for the history
 	hasSlot   bool
 	triedDisk bool     // the image can't become a raw disk
 	sizes     sync.Map // the bytes for each store that the task has written itself

@@ -31,6 +31,7 @@ func (s *Service) executeForHistory(ctx context.Context, j *job, cancel context.
 	if result.Outcome == history.Failed && p.method != GlanceDirect && errors.As(err, new(sourceError)) {
 		result.Outcome = history.Refused // the user has named this server
 	}
+	entry.NameImage(j.imageName)
 	entry.End(result)
 	return err
 }

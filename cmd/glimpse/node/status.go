@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"glimpse/backends"
@@ -27,6 +28,7 @@ func newStatusCollector(n *Node) *status.Collector {
 	c.Direct, c.Compression, c.Copies, c.Check = n.directCounts, n.compressionCounts, n.missingCopies, s.check
 	c.Week = n.activity.Week
 	s.registerDiagnosis()
+	n.inBackground(func(ctx context.Context) { n.proxy.MeasureTransfers(ctx) })
 	if n.cluster != nil {
 		c.Cluster, c.Failed, c.Fetch = n.config.Cluster.Label, n.cluster.missedNodes, s.fetch
 	}
@@ -62,6 +64,10 @@ func (s statusSource) members() []status.Member {
 	all := describeMembers(cl.members.Placement())
 	for i, m := range all {
 		all[i].Fault = cl.peers.Fault(m.ID)
+	}
+	// A node that has left the gossip runs until its clients have their last bytes.
+	if !slices.ContainsFunc(all, func(m status.Member) bool { return m.ID == s.node.id }) {
+		all = append(all, toMember(cl.members.Self(), nil))
 	}
 	return all
 }
@@ -140,6 +146,10 @@ func (s statusSource) report() status.NodeReport {
 		r.NoDelegate = err.Error()
 	}
 	r.TransfersFail, r.Failures, r.Stores = state.TransfersFail, n.activity.History.LastFailures(status.MaxFailures), n.describeStores()
+	r.Uploads, r.APIURL = n.activity.History.LastUploads(), n.apiURL()
+	if !n.activity.History.KnowsDownloads() {
+		r.FirstCommands = firstCommands(n.config, r.APIURL)
+	}
 	r.Events = n.activity.History.LastEvents(status.MaxEvents)
 	r.Hosts, r.Unchecked = state.Hosts, n.storeAuditor.unchecked.Load()
 	s.addTransfers(&r)
@@ -156,10 +166,11 @@ func (s statusSource) addTransfers(r *status.NodeReport) {
 		case t.Partial:
 			kind = status.PartialDownload
 		}
-		age := time.Since(t.Start).Seconds()
-		r.Transfers = append(r.Transfers, status.Transfer{
-			Image: t.ImageID, Name: t.ImageName, Kind: kind, Count: 1, Done: t.Done, Size: t.Size, Rate: int64(float64(t.Done) / max(age, 0.1)), Age: int64(age),
-		})
+		r.Transfers = append(r.Transfers, status.NewTransfer(t.ImageID, t.ImageName, kind, status.Client{
+			Address: t.Client, User: t.Caller.UserID, UserName: t.Caller.UserName,
+			Project: t.Caller.ProjectID, ProjectName: t.Caller.ProjectName, Done: t.Done, Size: t.Size, Rate: t.Rate,
+			Age: int64(time.Since(t.Start).Seconds()), Idle: int64(t.Idle.Seconds()),
+		}))
 	}
 }
 

@@ -122,10 +122,11 @@ func (c *Collector) Encode(most int) ([]byte, error) {
 		if err != nil || len(b) <= most {
 			return b, err
 		}
-		if len(r.Transfers)+len(r.Warnings)+len(r.Failed)+len(r.Hosts) == 0 {
+		if len(r.Transfers)+len(r.Warnings)+len(r.Failed)+len(r.Hosts)+len(r.Uploads)+len(r.Failures) == 0 {
 			return nil, errors.New("the report of this node is too large")
 		}
 		r.limitHosts(len(r.Hosts) / 2)
+		r.Uploads, r.Failures = r.Uploads[:len(r.Uploads)/2], r.Failures[:len(r.Failures)/2]
 		half := len(r.Transfers) / 2
 		r.MoreTransfers += len(r.Transfers) - half
 		r.Transfers, r.Warnings, r.Failed = r.Transfers[:half], r.Warnings[:len(r.Warnings)/2], r.Failed[:len(r.Failed)/2]

@@ -17,7 +17,7 @@
 //   - The missed nodes are those of Config.Failed, so a report agrees with the metrics of its node.
 //   - Nodes with the same problem share one entry, also if they have noticed it at different times.
 //   - All lists have a limit. A NodeReport fits into one answer of package transport.
-//   - A report contains no secrets: its texts are names, errors and lines of the log, which contain
+//   - A report contains no secrets: its texts are names, addresses, errors and lines of the log, which contain
 //     none either.
 //   - The page uses no resources of other servers, and pages of other servers can't read the data.
 //   - Nodes of different versions work together: unknown fields are ignored, and a node of an earlier

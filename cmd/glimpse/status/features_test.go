@@ -140,7 +140,8 @@ func TestSampleFillsEveryFieldOfTheReport(t *testing.T) {
 		}
 	}
 	visit(reflect.ValueOf(r))
-	delete(filled, "Transfer.ImageName") // only glimpse transfers asks the database for names
+	delete(filled, "Node.lacksSuccessor")
+	delete(filled, "Report.FirstCommands") // only of nodes without transfers
 	maps.DeleteFunc(filled, func(name string, ok bool) bool { return ok || name == "Report.Works" })
 	if len(filled) > 0 {
 		t.Errorf("sampleCluster has no values for %v", slices.Sorted(maps.Keys(filled)))

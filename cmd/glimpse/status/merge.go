@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"glimpse/cmd/glimpse/diagnosis"
 )
 
 const (
@@ -42,8 +44,7 @@ func merge(cluster, self string, members []Member, reports map[string]NodeReport
 		r.History.add(node.History)
 		r.MoreTransfers += node.MoreTransfers
 		for _, t := range node.Transfers {
-			t.Nodes = []string{names[id]}
-			r.Transfers = append(r.Transfers, t)
+			r.Transfers = append(r.Transfers, t.onNode(names[id]))
 		}
 		for _, w := range node.Warnings {
 			w.Node = names[id]
@@ -65,11 +66,21 @@ func merge(cluster, self string, members []Member, reports map[string]NodeReport
 	}
 	slices.SortStableFunc(r.Warnings, func(a, b Warning) int { return b.Time.Compare(a.Time) })
 	r.Warnings = append([]Warning{}, r.Warnings[:min(len(r.Warnings), clusterEntries)]...)
+	r.judgeDrains()
 	slices.SortFunc(r.Nodes, compareNodes)
+	for _, n := range r.Nodes {
+		if n.Details == nil {
+			r.Uncounted = append(r.Uncounted, cmp.Or(n.Name, n.ID))
+		}
+	}
 	r.addHosts(reports)
 	r.noteUnchecked(reports)
 	r.findProblems(reports)
 	r.addOutcomes(names, reports)
+	r.APIURL = reports[self].APIURL
+	if total.Clients == 0 && len(r.Transfers)+len(r.Uploads) == 0 && r.Level != diagnosis.Failing {
+		r.FirstCommands = reports[self].FirstCommands
+	}
 	r.noteSlowNodes(reports)
 	r.noteFarNodes(reports)
 	r.noteSkippedDownloads(directDay)
@@ -93,31 +104,6 @@ func compareWorking(a, b Node) int { return compareBools(a.Works(), b.Works()) }
 func compareNodes(a, b Node) int {
 	return cmp.Or(strings.Compare(a.Zone, b.Zone), compareWorking(a, b), strings.Compare(b.Role, a.Role), // members before clients
 		strings.Compare(a.Name, b.Name), strings.Compare(a.ID, b.ID))
-}
-
-// groupTransfers adds up the transfers with the same image and kind. The longest come first.
-func groupTransfers(single []Transfer) []Transfer {
-	all := []Transfer{}
-	index := map[[2]string]int{}
-	for _, t := range single {
-		key := [2]string{t.Image, t.Kind}
-		i, ok := index[key]
-		if !ok {
-			index[key] = len(all)
-			all = append(all, t)
-			continue
-		}
-		sum := &all[i]
-		sum.Count, sum.Done, sum.Rate, sum.Age = sum.Count+t.Count, sum.Done+t.Done, sum.Rate+t.Rate, max(sum.Age, t.Age)
-		sum.Nodes = append(sum.Nodes, t.Nodes...)
-		if sum.Size < 0 || t.Size < 0 {
-			sum.Size = -1
-		} else {
-			sum.Size += t.Size
-		}
-	}
-	slices.SortStableFunc(all, func(a, b Transfer) int { return cmp.Or(cmp.Compare(b.Age, a.Age), strings.Compare(a.Image, b.Image)) })
-	return all
 }
 
 // mergeServices combines the last runs of a service on all nodes.

@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/internal/activity"
 	"glimpse/proxy/history"
 )
 
-// MaxFailures limits the failed transfers of a report.
+// MaxFailures limits the failed transfers of a report, and its complete uploads.
 const MaxFailures = 5
 
 // MaxEvents limits the events of a report.
@@ -41,10 +42,11 @@ var storeStates = []struct {
 	{diagnosis.StoreNearlyFull, "nearly full"},
 }
 
-// addOutcomes sets Stores, Failures and Events.
+// addOutcomes sets Stores, Failures, Uploads and Events.
 func (r *Report) addOutcomes(names map[string]string, reports map[string]NodeReport) {
 	stores := map[string]Store{}
 	r.Stores, r.Failures, r.Events = []Store{}, []activity.Transfer{}, []history.Event{}
+	r.Uploads = []activity.Transfer{}
 	for id, node := range reports {
 		for _, s := range node.Stores {
 			if known, ok := stores[s.ID]; !ok || s.Free != nil && (known.Free == nil || *s.Free < *known.Free) {
@@ -58,17 +60,30 @@ func (r *Report) addOutcomes(names map[string]string, reports map[string]NodeRep
 		for _, t := range node.Failures {
 			r.Failures = append(r.Failures, activity.Describe(t, names[id]))
 		}
+		for _, t := range node.Uploads {
+			r.Uploads = append(r.Uploads, activity.Describe(t, names[id]))
+		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(stores)) {
 		s := stores[id]
 		s.State, s.Nodes = stateOfStore(id, names, reports)
 		r.Stores = append(r.Stores, s)
 	}
-	slices.SortFunc(r.Failures, func(a, b activity.Transfer) int { return cmp.Or(b.Start.Compare(a.Start), cmp.Compare(a.Node, b.Node)) })
-	r.Failures = r.Failures[:min(len(r.Failures), MaxFailures)]
+	r.Failures, r.Uploads = keepLatest(r.Failures), keepLatest(r.Uploads)
 	history.SortEvents(r.Events)
 	slices.Reverse(r.Events)
 	r.Events = r.Events[:min(len(r.Events), MaxEvents)]
+}
+
+// keepLatest returns the transfers that have ended last, the newest first.
+func keepLatest(all []activity.Transfer) []activity.Transfer {
+	end := func(t activity.Transfer) time.Time {
+		return t.Start.Add(time.Duration(t.Seconds * float64(time.Second)))
+	}
+	slices.SortFunc(all, func(a, b activity.Transfer) int {
+		return cmp.Or(end(b).Compare(end(a)), cmp.Compare(a.Node, b.Node))
+	})
+	return all[:min(len(all), MaxFailures)]
 }
 
 func stateOfStore(store string, names map[string]string, reports map[string]NodeReport) (state string, nodes []string) {

@@ -73,11 +73,19 @@ func TestPageShowsLargeClusterOnAllScreens(t *testing.T) {
 	p.WaitForText("summary", "3 of 46 nodes don't work")
 	p.WaitForText("transfers", "45 % of 20 GiB")
 	for id, texts := range map[string][]string{
-		"week":        {"Clients received 1.6 TiB", "2 transfers failed", "Node n7 is missing, because it does not run"},
-		"busiest":     {"900 GiB, longest transfer 7 min, 2 failed", "80 % of the waits were for the network to the clients"},
-		"advice":      {"The links were full. Measured in 1 quarter hour"},
-		"stores":      {"3.0 TiB of 10 TiB free", "space unknown"},
-		"failures":    {"<b>damaged</b>", "10.1.4.17"},
+		"week":     {"Clients received 1.6 TiB", "2 transfers failed", "Node n7 is missing, because it does not run"},
+		"busiest":  {"900 GiB, longest transfer 7 min, 2 failed", "80 % of the waits were for the network to the clients"},
+		"advice":   {"The links were full. Measured in 1 quarter hour"},
+		"stores":   {"3.0 TiB of 10 TiB free", "space unknown"},
+		"failures": {"<b>damaged</b>", "<i>debian</i>", "10.1.4.17 · user Anna · project <i>web</i> · on ctl1"},
+		"uploads":  {"import <u>alma</u>", "3.0 GiB in 1 min"},
+		"address":  {"https://image.example.org:9292"},
+		"coverage": {"The totals lack ctl6, compute07, which do not answer"},
+		"problems": {"glimpse cluster forget ctl6"},
+		"transfers": {
+			"10.1.4.17 · user anna · project web · on ctl2", "190 MiB/s, about 1 min left", "2.1 GiB/s together",
+			"50 % of 2.0 GiB, no data for 40 s", "25 % of 2.0 GiB, 20 KiB/s", "and 116 more",
+		},
 		"copies":      {"no copy is missing", "3 copies missing, 6.0 GiB", "2 images: being copied", "⚠ 1 image: Image exceeds"},
 		"direct":      {"93 %", "385 of 412 downloads in the last hour", sampleMistake.Remedy, "the address 10.1.4.17", "2.1 TiB went past"},
 		"compression": {"75 %", "in the last 24 hours", sampleCoding.Remedy, "1 node is not counted", "396 GiB stayed off the network"},
@@ -91,7 +99,9 @@ func TestPageShowsLargeClusterOnAllScreens(t *testing.T) {
 	p.Capture("desktop-dark", 1280, "dark")
 	p.Capture("tablet", 800, "light")
 	p.Capture("phone", 375, "light")
+	p.WaitFor(`!document.getElementById("transfers").textContent.includes("260 GiB")`) // the sum of all downloads
 	shown.hostile.Store(true)
+	p.WaitForText("transfers", "user <img src=x onerror=alert(3)>")
 	p.WaitForText("transfers", "<script>alert(1)</script>")
 	p.WaitForText("direct", "<img src=x onerror=alert(2)>")
 	for _, width := range []int64{320, 375, 600, 800, 1000} {

@@ -115,9 +115,21 @@ func sampleCluster(t *testing.T, s *sample) *Collector {
 				r.Features = nil
 			case "id-ctl2":
 				r.History, r.Features, r.MoreTransfers = sampleHistory(), sampleFeatures(s), 3
+				anna := Client{
+					Address: "10.1.4.17", User: "u1", UserName: s.name("anna", "<img src=x onerror=alert(3)>"),
+					Project: "p1", ProjectName: s.name("web", strings.Repeat("<b>web", 40)),
+					Done: s.uploaded.Load(), Size: 20 << 30, Rate: 190 << 20, Age: 48,
+				}
 				r.Transfers = []Transfer{
-					{Image: "0b9c2e1e-1fd5-4a3c-9a0e-0f6b6b8f7a11", Name: "ubuntu-24.04", Kind: Download, Count: 118, Done: 150 << 30, Size: 260 << 30, Rate: 2200 << 20, Age: 71},
-					{Image: "5dd1b1c2-9d62-4d8f-8d5f-7ac5a1c6c1f2", Name: s.name("windows-server-2025", strings.Repeat("windowsserver", 12)), Kind: Upload, Count: 1, Done: s.uploaded.Load(), Size: 20 << 30, Rate: 190 << 20, Age: 48},
+					{
+						Image: "0b9c2e1e-1fd5-4a3c-9a0e-0f6b6b8f7a11", Name: "ubuntu-24.04", Kind: Download, Count: 118,
+						Done: 150 << 30, Size: 260 << 30, Rate: 2200 << 20, Age: 71, Clients: []Client{
+							{Address: "10.1.0.7", Count: 1, Done: 1 << 30, Size: 2 << 30, Age: 71, Idle: 40},
+							{Address: "10.1.0.8", Count: 1, Done: 1 << 29, Size: 2 << 30, Age: 70, Rate: 20 << 10},
+						},
+					},
+					NewTransfer("5dd1b1c2-9d62-4d8f-8d5f-7ac5a1c6c1f2",
+						s.name("windows-server-2025", strings.Repeat("windowsserver", 12)), Upload, anna),
 					{Image: "7a1a5f0e-52f1-45f9-8a0b-0a7b7c3c1d33", Name: s.name("rocky-10", "<script>alert(1)</script>"), Kind: PartialDownload, Count: 8, Done: 90 << 20, Size: 512 << 20, Rate: 410 << 20, Age: 2},
 				}
 			case "id-ctl3":
@@ -148,7 +160,13 @@ func sampleCluster(t *testing.T, s *sample) *Collector {
 			Start: time.Now(), Duration: time.Second, Kind: history.Upload, Outcome: history.Failed, Status: 503, Parts: 1, Bytes: 1 << 20,
 			Image: "7c0d2a3e", Project: "web", User: "anna", Client: "10.1.4.17", RequestID: "req-1", Target: "swift", Error: "<b>damaged</b>",
 			Refetched: 1 << 20, Forwarded: history.NoSpace,
+			ImageName: "<i>debian</i>", ProjectName: "<i>web</i>", UserName: "Anna",
 		}}
+		r.Uploads = []history.Transfer{{
+			Start: time.Now(), Duration: time.Minute, Kind: history.Import, Outcome: history.Complete, Bytes: 3 << 30,
+			Image: "9e1f3b4c", ImageName: "<u>alma</u>",
+		}}
+		r.APIURL = "https://image.example.org:9292"
 		r.Events = []history.Event{{
 			Time: time.Now(), Kind: history.ProblemBegan, Problem: "store_full", Subject: "swift", Text: "<b>full</b>",
 		}}

@@ -2,14 +2,26 @@ package status
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
+	"strings"
 
 	"glimpse/cmd/glimpse/diagnosis"
 )
 
 const maxProblems = 10
 
-const startRemedy = "start it. If the node is gone for good, run glimpse cluster forget NODE"
+// startRemedy lacks the names at its end, so that a diagnosis.List joins the nodes.
+const startRemedy = "start it. If the node is gone for good, run glimpse cluster forget"
+
+// maxForgotten limits the nodes in that command. After the command, the remedy names the next ones.
+const maxForgotten = 10
+
+// lastDrain is the problem of a node that drains while no node serves.
+var lastDrain = diagnosis.Problem{
+	Kind: diagnosis.OutOfService, Severe: true, Level: diagnosis.Failing,
+	Cause: "it is stopping, and no other node serves", Remedy: "start a node. Running transfers can still finish",
+}
 
 // stateProblems describe the nodes without a report.
 var stateProblems = map[string]diagnosis.Problem{
@@ -53,7 +65,9 @@ func (r *Report) listProblems(reports map[string]NodeReport) []diagnosis.Problem
 			}
 			p.Severe = true
 			list.Add(name, p)
-		} else if n.State != "draining" {
+		} else if n.lacksSuccessor {
+			list.Add(name, lastDrain)
+		} else if n.State != draining {
 			own := reports[n.ID].problems()
 			for i, p := range own {
 				p.Severe, p.Level = i == 0 && n.State == NotReady, p.Level.Or(p.Kind)
@@ -68,12 +82,35 @@ func (r *Report) listProblems(reports map[string]NodeReport) []diagnosis.Problem
 		}
 	}
 	all := list.Problems()
+	for i, p := range all {
+		if p.Remedy == startRemedy {
+			all[i].Remedy += " " + strings.Join(r.namesToForget(p), " ")
+		}
+	}
 	hasCause := slices.ContainsFunc(all, func(p diagnosis.Problem) bool {
 		return p.Kind == diagnosis.NodeSilent || p.Kind == diagnosis.PathBlocked
 	})
 	return slices.DeleteFunc(all, func(p diagnosis.Problem) bool {
 		return p.Kind == diagnosis.PeersFail && hasCause || p.Kind == diagnosis.PathBlocked && !r.isReachedByOthers(p)
 	})
+}
+
+// plainWord matches the names that a shell and the command line take as they are.
+var plainWord = regexp.MustCompile(`^\w[\w.-]*$`)
+
+// namesToForget returns the nodes of a problem for a command. A node without a unique and plain name has its id.
+func (r *Report) namesToForget(p diagnosis.Problem) (names []string) {
+	for _, n := range r.Nodes {
+		if stateProblems[n.State].Cause != p.Cause || !slices.Contains(p.Nodes, cmp.Or(n.Name, n.ID)) {
+			continue
+		}
+		hasTwin := slices.ContainsFunc(r.Nodes, func(o Node) bool { return o.Name == n.Name && o.ID != n.ID })
+		if hasTwin || !plainWord.MatchString(n.Name) {
+			n.Name = n.ID
+		}
+		names = append(names, n.Name)
+	}
+	return names[:min(len(names), maxForgotten)]
 }
 
 func hasOtherKeys(name string, reports map[string]NodeReport) bool {

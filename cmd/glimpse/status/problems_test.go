@@ -2,6 +2,7 @@ package status
 
 import (
 	"encoding/json"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -48,6 +49,22 @@ func TestMissedNodesDoNotWork(t *testing.T) {
 		})
 		if r.Works || len(r.Problems) != 1 || !strings.Contains(r.Problems[0].Text, "glimpse cluster forget") {
 			t.Errorf("%s: %+v", state, r.Problems)
+		}
+	}
+}
+
+func TestRemedyNamesTheNodesToForget(t *testing.T) {
+	for want, names := range map[string][]string{
+		"n3": {"n3"}, "n3 n4": {"n3", "n4"}, "id0 id1": {"twin", "twin"}, "id1 id2 id0": {"x;y", "", "-n"},
+		"b c d e f g h i j k": strings.Fields("b c d e f g h i j k l"),
+	} {
+		own := NodeReport{Ready: true}
+		for i, name := range names {
+			own.Failed = append(own.Failed, FailedNode{ID: "id" + strconv.Itoa(i), Name: name, State: Failed})
+		}
+		p := merge("c", "a", members("a"), map[string]NodeReport{"a": own}).Problems
+		if len(p) != 1 || !strings.HasSuffix(p[0].Text, "run glimpse cluster forget "+want) {
+			t.Errorf("%q: %+v", names, p)
 		}
 	}
 }

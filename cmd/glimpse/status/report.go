@@ -15,6 +15,7 @@ import (
 type Report struct {
 	Cluster  string    `json:"cluster,omitempty"` // cluster.label; "": there is no cluster
 	Self     string    `json:"self"`              // name of the node that made the report
+	APIURL   string    `json:"api_url,omitempty"` // where users reach the Image API
 	Summary  string    `json:"summary"`           // whether the nodes work
 	Works    bool      `json:"works"`             // false: at least one problem is severe
 	Limited  bool      `json:"limited,omitempty"` // some nodes can't change images or use a store, or their transfers fail
@@ -23,6 +24,11 @@ type Report struct {
 	Refresh  int64     `json:"refresh_seconds"` // time after which another report is useful
 	// Level is the verdict. Nodes of 0.6.0 and earlier have none.
 	Level diagnosis.Level `json:"level,omitempty"`
+
+	// FirstCommands are for the operator of new nodes, which have neither received nor sent an image.
+	FirstCommands []string `json:"first_commands,omitempty"`
+	// Uncounted has the names of the nodes without a report. All sums and lists lack their values.
+	Uncounted []string `json:"uncounted_nodes,omitempty"`
 
 	Total   Savings `json:"total"`  // since the start of each node
 	Recent  Savings `json:"recent"` // in the time of History
@@ -43,6 +49,7 @@ type Report struct {
 	Transfers     []Transfer          `json:"transfers"`
 	MoreTransfers int                 `json:"more_transfers,omitempty"` // that are not in Transfers
 	Failures      []activity.Transfer `json:"failed_transfers"`         // the last ones since the start of each node, the newest first
+	Uploads       []activity.Transfer `json:"complete_uploads"`         // the last uploads and imports, in the same way
 	Events        []history.Event     `json:"events"`                   // the last ones, the newest first
 	Stores        []Store             `json:"stores"`
 	Services      []Service           `json:"services"`
@@ -90,6 +97,8 @@ type Member struct {
 	Fault dial.Fault `json:"-"`
 }
 
+const draining = "draining"
+
 // States of nodes that the cluster does not know.
 const (
 	NotReady = "not ready" // the node runs but can't serve requests
@@ -107,10 +116,14 @@ type Node struct {
 	FailedAge int64 `json:"failed_seconds,omitempty"` // time since the node is missed
 	// Details is nil if the node does not answer.
 	Details *Details `json:"details,omitempty"`
+
+	lacksSuccessor bool // the node drains, and no node serves
 }
 
-// Works reports whether the node answers and serves requests, or stops on purpose.
-func (n Node) Works() bool { return n.State != NotReady && n.State != NoAnswer && !n.IsMissed() }
+// Works reports whether the node answers and serves requests, or drains while another node serves.
+func (n Node) Works() bool {
+	return n.State != NotReady && n.State != NoAnswer && !n.IsMissed() && !n.lacksSuccessor
+}
 
 // IsMissed reports whether the node should be a member of the cluster, and is none.
 func (m Member) IsMissed() bool { return m.State == Failed || m.State == Stopped || m.State == Missing }
@@ -179,6 +192,10 @@ type NodeReport struct {
 	Unchecked int64 `json:"unchecked_images,omitempty"`
 	// TLSAddress is the address of listen.tls for clients. Nodes of 0.9.0 and earlier have none.
 	TLSAddress string `json:"tls_address,omitempty"`
+	// Nodes of 0.10.0 and earlier report none of the next three fields.
+	Uploads       []history.Transfer `json:"uploads,omitempty"`
+	APIURL        string             `json:"api_url,omitempty"`
+	FirstCommands []string           `json:"first_commands,omitempty"`
 }
 
 // FailedNode is a missed node.
@@ -186,26 +203,6 @@ type FailedNode struct {
 	Member
 	Age int64 `json:"failed_seconds"`
 }
-
-// Transfer describes the running uploads or downloads of an image.
-type Transfer struct {
-	Image string   `json:"image"` // id
-	Name  string   `json:"name,omitempty"`
-	Kind  string   `json:"kind"`
-	Count int      `json:"count"`
-	Done  int64    `json:"done_bytes"`
-	Size  int64    `json:"size_bytes"` // -1: unknown
-	Rate  int64    `json:"bytes_per_second"`
-	Age   int64    `json:"seconds"` // since the start of the longest one
-	Nodes []string `json:"nodes,omitempty"`
-}
-
-// Kinds of transfers. The progress of a partial download is unknown: clients such as glimpse pull request many parts.
-const (
-	Upload          = "upload"
-	Download        = "download"
-	PartialDownload = "partial download"
-)
 
 // Service describes a periodic service. In a Report, its counts are sums of the last runs on all nodes.
 type Service struct {

@@ -21,6 +21,7 @@ import (
 type Screen struct {
 	Width, Height int  // 0: no limit
 	ASCII         bool // the terminal shows only ASCII characters
+	IsStale       bool // the node has stopped answering since the report
 }
 
 // minHeight is the number of lines that the head needs without remedies.
@@ -35,6 +36,9 @@ type panel struct {
 
 // Format returns the lines of a report. A small screen gets shorter lists; their titles have the numbers of all entries.
 func (s Screen) Format(r Report) []string {
+	if s.IsStale {
+		r = r.withoutPresent()
+	}
 	lines := s.formatHead(r)
 	nodes, services := s.nodeRows(r), s.serviceRows(r)
 	panels := []panel{
@@ -63,6 +67,16 @@ func (s Screen) Format(r Report) []string {
 		lines[i] = s.fit(l)
 	}
 	return lines
+}
+
+// withoutPresent removes the values that an old report can't know.
+func (r Report) withoutPresent() Report {
+	r.Summary, r.Transfers, r.MoreTransfers = "The node does not answer, so the present state is unknown", nil, 0
+	r.Nodes, r.FirstCommands = slices.Clone(r.Nodes), nil
+	for i := range r.Nodes {
+		r.Nodes[i].State = "unknown"
+	}
+	return r
 }
 
 // share gives each panel one row after the other. It returns the number of unused rows.
@@ -104,6 +118,9 @@ func (s Screen) formatHead(r Report) []string {
 		place = "cluster " + r.Cluster + ", seen by node " + r.Self
 	}
 	mark := levelMarks[diagnosis.Worse(r.Level, r.level())]
+	if s.IsStale {
+		mark = "?   "
+	}
 	lines := []string{"Glimpse, " + place, mark + r.Summary}
 	problems := r.Problems
 	if s.Height > 0 {
@@ -130,7 +147,11 @@ func (s Screen) formatHead(r Report) []string {
 			top = max(top, float64(v))
 		}
 	}
-	lines = append(lines, formatSavings("Saved since start", r.Total), formatSavings("Saved in 5 minutes", r.Recent),
+	lines = append(lines, formatSavings("Saved since start", r.Total), formatSavings("Saved in 5 minutes", r.Recent))
+	if len(r.Uncounted) > 0 && (s.Height == 0 || s.Height > minHeight) {
+		lines = append(lines, "    the totals lack the nodes without an answer: "+strings.Join(r.Uncounted, ", "))
+	}
+	lines = append(lines,
 		s.chart("Clients receive", r.History, r.History.Clients, top), s.chart("Image stores send", r.History, r.History.Stores, top))
 	if r.Cluster != "" {
 		lines = append(lines, s.chart("Between nodes", r.History, r.History.Peers, top))
@@ -286,26 +307,70 @@ func copyRows(r Report) (rows []string) {
 	return append(rows, complete...)
 }
 
+// transferRows has the running transfers, and then the last complete upload or the first commands.
 func transferRows(r Report) (rows []string) {
 	for _, t := range r.Transfers {
-		progress := ""
-		if t.Size > 0 && t.Kind != PartialDownload {
-			progress = fmt.Sprintf("%s of %s, ", formatPercent(float64(t.Done)/float64(t.Size)), formatBytes(t.Size))
+		head, name := fmt.Sprintf("%d x %s: ", t.Count, t.Kind), cmp.Or(t.Name, t.Image)
+		if len(t.Clients) == 1 && t.Clients[0].Count == t.Count {
+			c := t.Clients[0]
+			rows = append(rows, head+formatProgress(c)+"  "+name+"  "+formatClient(c))
+			continue
 		}
-		rows = append(rows, fmt.Sprintf("%d x %s: %s%s/s  %s", t.Count, t.Kind, progress, formatBytes(t.Rate), cmp.Or(t.Name, t.Image)))
+		rows = append(rows, head+formatBytes(t.Rate)+"/s  "+name)
+		for _, c := range t.Clients {
+			rows = append(rows, "    "+formatProgress(c)+"  "+formatClient(c))
+		}
 	}
 	if r.MoreTransfers > 0 {
 		rows = append(rows, fmt.Sprintf("and %d more", r.MoreTransfers))
 	}
+	if len(r.Uploads) > 0 {
+		t := r.Uploads[0]
+		from := Client{Address: t.Client, User: cmp.Or(t.UserName, t.User), Project: cmp.Or(t.ProjectName, t.Project)}
+		rows = append(rows, fmt.Sprintf("last complete %s: %s, %s  %s  %s",
+			t.Kind, formatTime(t.Start), formatBytes(t.Bytes), cmp.Or(t.ImageName, t.Image), formatClient(from)))
+	}
+	for _, command := range r.FirstCommands {
+		rows = append(rows, "try: "+command)
+	}
 	return rows
+}
+
+func formatProgress(c Client) (progress string) {
+	if c.Size > 0 {
+		progress = formatPercent(float64(c.Done)/float64(c.Size)) + " of " + formatBytes(c.Size) + ", "
+	}
+	if c.Idle > 0 {
+		return progress + "no data for " + formatAge(c.Idle)
+	}
+	progress += formatBytes(c.Rate) + "/s"
+	if c.Left > 0 {
+		progress += ", about " + formatAge(c.Left) + " left"
+	}
+	return progress
+}
+
+func formatClient(c Client) string {
+	parts := []string{c.Address}
+	if user := cmp.Or(c.UserName, c.User); user != "" {
+		parts = append(parts, "user "+user)
+	}
+	if project := cmp.Or(c.ProjectName, c.Project); project != "" {
+		parts = append(parts, "project "+project)
+	}
+	return strings.TrimPrefix(strings.Join(parts, ", "), ", ")
+}
+
+func formatTime(t time.Time) string {
+	if time.Since(t) > 20*time.Hour {
+		return t.Local().Format(time.DateTime)
+	}
+	return t.Local().Format(time.TimeOnly)
 }
 
 func warningRows(r Report) (rows []string) {
 	for _, w := range r.Warnings {
-		at := w.Time.Local().Format(time.TimeOnly)
-		if time.Since(w.Time) > 20*time.Hour {
-			at = w.Time.Local().Format(time.DateTime)
-		}
+		at := formatTime(w.Time)
 		count := ""
 		if w.Count > 1 {
 			count = fmt.Sprintf(" (%d times)", w.Count)

@@ -26,7 +26,17 @@ func (c *Collector) Level(ctx context.Context) diagnosis.Level {
 }
 
 // serves reports whether the node can take the clients of other nodes.
-func (n Node) serves() bool { return n.Works() && n.Role != "client" && n.State != "draining" }
+func (n Node) serves() bool {
+	return n.Works() && n.Role != "client" && n.State != draining && (n.Details == nil || n.Details.Ready)
+}
+
+// judgeDrains marks the draining nodes if no node takes their clients.
+func (r *Report) judgeDrains() {
+	hasSuccessor := slices.ContainsFunc(r.Nodes, Node.serves)
+	for i, n := range r.Nodes {
+		r.Nodes[i].lacksSuccessor = n.State == draining && !hasSuccessor
+	}
+}
 
 // level also works for the report of a node of 0.6.0 or earlier, which has no levels.
 func (r *Report) level() diagnosis.Level {

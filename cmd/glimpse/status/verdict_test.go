@@ -107,3 +107,30 @@ func TestTerminalJudgesReportOfEarlierVersion(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+func TestDrainIsWellOnlyWhileAnotherNodeServes(t *testing.T) {
+	stopping := reportWith(false, diagnosis.OutOfService)
+	for _, c := range []struct {
+		state, role string // of the other node; "": there is none
+		ready       bool
+		want        string
+	}{
+		{"", "", false, "BAD The node does not work"},
+		{draining, "member", false, "BAD 2 of 2 nodes don't work"},
+		{"ready", "client", true, "BAD 1 of 2 nodes does not work"},
+		{"ready", "member", false, "BAD 2 of 2 nodes don't work"},
+		{"warming", "member", false, "BAD 1 of 2 nodes does not work"},
+		{"warming", "member", true, "OK  All 2 nodes work"},
+		{"ready", "member", true, "OK  All 2 nodes work"},
+	} {
+		all, reports := []Member{{ID: "a", State: draining}}, map[string]NodeReport{"a": stopping}
+		if c.state != "" {
+			all, reports["b"] = append(all, Member{ID: "b", State: c.state, Role: c.role}), reportWith(c.ready)
+		}
+		r := merge("c", "a", all, reports)
+		isWell := strings.HasPrefix(c.want, "OK")
+		if got := (Screen{}).Format(r)[1]; got != c.want || r.Works != isWell || (len(r.Problems) == 0) != isWell {
+			t.Errorf("%+v: %q, %+v", c, got, r.Problems)
+		}
+	}
+}

@@ -291,7 +291,7 @@ or max by (job) (` + ownProblems + `) > 0`,
 			"`glimpse top` shows the share of the last hour.",
 	},
 	{
-		// A node that drains is out of service, but its level stays 0.
+		// A node that drains is out of service, but its level stays 0 while another node serves.
 		name: "GlimpseNeedsAttention", severity: warning, wait: "15m", nodes: `glimpse_problems{kind=%[2]q}`,
 		expr: `max by (job, kind) (` + ownProblems + `
 unless on (job, instance) glimpse_status_level == 0) > 0`,

@@ -36,6 +36,9 @@ type Transfer struct {
 	Target    string    `json:"target,omitempty"`
 	Parts     int       `json:"parts"`
 	Bytes     int64     `json:"bytes"`
+	// Only the status has the names of the project and the user.
+	ProjectName string `json:"project_name,omitempty"`
+	UserName    string `json:"user_name,omitempty"`
 	// From has the names of meter.Source, and "client". Waited has those of meter.Cause, and "node" for the rest of the time.
 	From   map[string]int64   `json:"from_bytes"`
 	Waited map[string]float64 `json:"waited_seconds"`
@@ -52,7 +55,7 @@ func Describe(t history.Transfer, node string) Transfer {
 		Start: t.Start.UTC(), Seconds: seconds(t.Duration), Node: node, Kind: t.Kind, Outcome: t.Outcome, Status: t.Status, Image: t.Image,
 		Project: t.Project, User: t.User, Client: t.Client, RequestID: t.RequestID, Target: t.Target, Parts: t.Parts, Bytes: t.Bytes,
 		From: map[string]int64{}, Waited: map[string]float64{}, Error: t.Error, Refetched: t.Refetched,
-		Forwarded: t.Forwarded,
+		Forwarded: t.Forwarded, ImageName: t.ImageName, ProjectName: t.ProjectName, UserName: t.UserName,
 	}
 	for s := range meter.Sources {
 		if t.From[s] > 0 {

@@ -75,6 +75,10 @@ const clock = time => new Date(time).toLocaleTimeString([], { hourCycle: "h23" }
 const dayAndClock = time => new Date(time).toLocaleString([], { weekday: "short", hour: "2-digit", minute: "2-digit", hourCycle: "h23" })
 const bar = (value, max) => max > 0 && el("progress", { max, value: Math.min(value, max), "aria-hidden": "true" })
 
+const someNames = names => names.slice(0, 5).join(", ") + (names.length > 5 ? ` and ${names.length - 5} more` : "")
+const noneSinceStart = r =>
+	el("p", { class: "quiet" }, r.uncounted_nodes ? "None on the nodes that answer." : "None since the nodes started.")
+
 // --- sections ------------------------------------------------------------------------------------
 
 const levels = {
@@ -95,7 +99,21 @@ function showHealth(r) {
 	draw(find("problems"), entries.map(p => el("li", null,
 		el("span", { class: `mark ${levels[p.level].style ?? ""}` },
 			p.level === "ok" ? "ℹ" : levels[p.level].mark),
-		el("strong", null, p.nodes.slice(0, 5).join(", "), p.nodes.length > 5 && ` and ${p.nodes.length - 5} more`), ": ", p.text)))
+		el("strong", null, someNames(p.nodes)), ": ", p.text)))
+}
+
+function showFirstSteps(r) {
+	draw(find("address"), r.api_url && ["Image API: ", el("code", null, r.api_url)])
+	find("first").hidden = !r.first_commands
+	draw(find("commands"), r.first_commands?.join("\n"))
+}
+
+// showCoverage explains why the totals fall when a node stops.
+function showCoverage(r) {
+	const names = r.uncounted_nodes
+	draw(find("coverage"), names && el("span", { class: "warn" },
+		`⚠ The totals lack ${someNames(names)}, which ${names.length === 1 ? "does" : "do"} not answer. `),
+		r.cluster && "Each running node counts from its own last start.")
 }
 
 function showSavings(id, title, s) {
@@ -230,6 +248,7 @@ const cell = (label, ...content) => el("td", { "data-label": label, role: "cell"
 // nodeState gives a node with a problem no tick.
 function nodeState(n, problems) {
 	const has = level => problems.some(p => p.level === level && p.nodes.includes(n.name || n.id))
+	if (n.state === "draining" && has("failing")) return el("span", { class: "bad" }, "✖ draining")
 	const level = n.state === "ready" && levels[["failing", "attention"].find(has)]
 	return level ? el("span", { class: level.style }, `${level.mark} has a problem`)
 		: el("span", { class: isBroken(n) ? "bad" : null }, states[n.state] ?? n.state)
@@ -285,7 +304,8 @@ function showStores(r) {
 	draw(find("stores"), el("ul", { class: "entries" }, r.stores.map(s => el("li", null,
 		el("div", { class: "row" },
 			el("span", null, el("strong", null, s.id), s.zone && el("span", { class: "quiet" }, ` in zone ${s.zone}`), " ",
-				s.state === "works" ? "✔ works" : el("span", { class: s.state === "nearly full" ? "warn" : "bad" },
+				s.state === "works" ? "✔ works" : s.state === "unknown" ? s.state : el("span",
+					{ class: s.state === "nearly full" ? "warn" : "bad" },
 					`⚠ ${s.state}`, r.cluster && ` on ${s.nodes.join(", ")}`)),
 			el("span", { class: "number" }, s.capacity_bytes ? `${bytes(s.free_bytes)} of ${bytes(s.capacity_bytes)} free` : "space unknown")),
 		bar(s.capacity_bytes - s.free_bytes, s.capacity_bytes)))))
@@ -305,6 +325,28 @@ function showCopies(r) {
 
 const kinds = { "upload": ["↑", "upload", "uploads"], "download": ["↓", "download", "downloads"], "partial download": ["↓", "download of a part", "downloads of parts"] }
 
+// who names a client. Without Keystone, a client has only its address.
+function who(r, address, c) {
+	const user = c.user_name || c.user, project = c.project_name || c.project
+	return [
+		address,
+		user && el("span", { title: c.user }, "user ", el("bdi", null, user)),
+		project && el("span", { title: c.project }, "project ", el("bdi", null, project)),
+		r.cluster && `on ${c.node}`,
+	].filter(Boolean).map((part, i) => [i > 0 && " · ", part])
+}
+
+// clientRow has the progress. A sum of several downloads would describe none of them.
+function clientRow(r, c) {
+	return el("div", { class: "client" },
+		el("div", { class: "row" }, el("span", null, who(r, c.address, c)),
+			el("span", { class: "number" },
+				c.size_bytes > 0 && `${percent(c.done_bytes / c.size_bytes)} of ${bytes(c.size_bytes)}, `,
+				c.idle_seconds > 0 ? `no data for ${duration(c.idle_seconds)}` : rate(c.bytes_per_second),
+				c.seconds_left > 0 && `, about ${duration(c.seconds_left)} left`)),
+		bar(c.done_bytes, c.size_bytes))
+}
+
 function showTransfers(r) {
 	if (r.transfers.length === 0) {
 		draw(find("transfers"), el("p", { class: "quiet" }, "None at the moment."))
@@ -312,29 +354,37 @@ function showTransfers(r) {
 	}
 	draw(find("transfers"), el("ul", { class: "entries" }, r.transfers.map(t => {
 		const [arrow, one, many] = kinds[t.kind] ?? ["", t.kind, t.kind]
-		const known = t.size_bytes > 0 && t.kind !== "partial download"
-		const left = known && t.bytes_per_second > 0 && (t.size_bytes - t.done_bytes) / t.bytes_per_second
+		const clients = t.clients ?? [], unnamed = clients.reduce((n, c) => n - c.count, t.count)
 		return el("li", null,
-			el("div", { class: "row" }, el("span", null, `${arrow} `, el("strong", null, el("bdi", null, t.name || t.image))),
-				el("span", { class: "number" }, known && `${percent(t.done_bytes / t.size_bytes)} of ${bytes(t.size_bytes)}, `, rate(t.bytes_per_second))),
-			known && bar(t.done_bytes, t.size_bytes),
-			el("div", { class: "row small quiet" },
-				el("span", null, count(t.count, one, many), r.cluster && ` on ${t.nodes.length > 3 ? t.nodes.length + " nodes" : t.nodes.join(", ")}`, t.name && ` · ${t.image}`),
-				left !== false && el("span", null, `about ${duration(Math.ceil(left))} left`)))
+			el("div", { class: "row" },
+				el("span", null, `${arrow} `, el("strong", null, el("bdi", null, t.name || t.image)),
+					t.name && el("span", { class: "small quiet" }, ` ${t.image}`)),
+				el("span", { class: "number" }, count(t.count, one, many),
+					r.cluster && ` on ${t.nodes.length > 3 ? t.nodes.length + " nodes" : t.nodes.join(", ")}`,
+					(clients.length > 1 || unnamed > 0) &&
+						[`, ${rate(t.bytes_per_second)}`, t.count > 1 && " together"])),
+			clients.map(c => clientRow(r, c)),
+			clients.length > 0 && unnamed > 0 && el("div", { class: "client quiet" }, `and ${unnamed} more`))
 	}), r.more_transfers > 0 && el("li", { class: "quiet" }, `and ${r.more_transfers} more`)))
 }
 
-function showFailures(r) {
-	if (r.failed_transfers.length === 0) {
-		draw(find("failures"), el("p", { class: "quiet" }, "None since the nodes started."))
-		return
-	}
-	draw(find("failures"), el("ul", { class: "entries" }, r.failed_transfers.map((t, i, all) => el("li", null,
-		el("div", null, el("span", { class: "bad" }, `✖ ${t.kind}`), " ", el("time", { datetime: t.start, class: "quiet number" }, dayAndClock(t.start)),
-			r.cluster && ` ${t.node}`, t.client && ` · ${t.client}`),
-		t.error && t.error === all[i - 1]?.error ? "The same error"
-			: el("div", null, el("bdi", null, t.error ?? `Status ${t.status}`)),
+// showEnded lists transfers that have ended. outcome returns the last lines of an entry.
+function showEnded(r, id, all, mark, style, outcome) {
+	draw(find(id), all.length === 0 ? noneSinceStart(r) : el("ul", { class: "entries" }, all.map((t, i) => el("li", null,
+		el("div", null, el("span", { class: style }, `${mark} ${t.kind}`), " ",
+			t.image_name && [el("strong", null, el("bdi", null, t.image_name)), " "],
+			el("time", { datetime: t.start, class: "quiet number" }, dayAndClock(t.start))),
+		outcome(t, all[i - 1]), el("div", null, who(r, t.client, t)),
 		t.image && el("div", { class: "quiet" }, `Image ${t.image}`)))))
+}
+
+function showOutcomes(r) {
+	showEnded(r, "failures", r.failed_transfers, "✖", "bad", (t, newer) =>
+		el("div", null, t.error && t.error === newer?.error ? "The same error"
+			: el("bdi", null, t.error ?? `Status ${t.status}`)))
+	showEnded(r, "uploads", r.complete_uploads, "✔", null, t =>
+		t.bytes > 0 && el("div", { class: "number" },
+			`${bytes(t.bytes)} in ${t.seconds < 1 ? "less than 1 s" : duration(t.seconds)}`))
 }
 
 const eventKinds = {
@@ -363,7 +413,7 @@ function showEvents(r) {
 
 function showWarnings(r) {
 	if (r.warnings.length === 0) {
-		draw(find("warnings"), el("p", { class: "quiet" }, "None since the nodes started."))
+		draw(find("warnings"), noneSinceStart(r))
 		return
 	}
 	draw(find("warnings"), el("ul", { class: "entries" }, r.warnings.map(w => el("li", null,
@@ -395,6 +445,8 @@ function show(r) {
 	latest = r
 	draw(find("place"), r.cluster ? `Cluster ${r.cluster}, seen by node ${r.self}` : `Node ${r.self}`)
 	showHealth(r)
+	showFirstSteps(r)
+	showCoverage(r)
 	showSavings("total", "Since the start", r.total)
 	showSavings("recent", "Last 5 minutes", r.recent)
 	showTraffic(r)
@@ -403,7 +455,7 @@ function show(r) {
 	showStores(r)
 	showCopies(r)
 	showTransfers(r)
-	showFailures(r)
+	showOutcomes(r)
 	showEvents(r)
 	showWarnings(r)
 	showServices(r)
@@ -416,12 +468,24 @@ async function load(file, limit) {
 	return response.json()
 }
 
+// forgetPresent removes the values that an old report can't know.
+function forgetPresent() {
+	const unknown = x => ({ ...x, state: "unknown" })
+	latest = { ...latest, nodes: latest.nodes.map(unknown), stores: latest.stores.map(unknown) }
+	showNodes(latest)
+	showStores(latest)
+	draw(find("transfers"), el("p", { class: "quiet" }, "Unknown."))
+	find("first").hidden = true
+}
+
 function showLost() {
 	draw(find("lost"), received ? `✖ No connection to this node since ${clock(received)}. The values below are old.` : "✖ This node does not answer.",
 		" The page tries again every 2 seconds.")
 	find("lost").hidden = false
 	find("health").className = ""
 	draw(find("level"), "Unknown")
+	draw(find("summary"), "The node does not answer")
+	if (latest) forgetPresent()
 	draw(find("updated"), "Not connected")
 	document.title = "✖ No connection – Glimpse"
 }
