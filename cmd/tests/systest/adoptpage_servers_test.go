@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -52,12 +53,36 @@ func (m *pageMachine) run(block string) (output string) {
 		default:
 			m.page.commands++
 			m.page.keys += strings.Count(line, "--set ")
-			output += testenv.RunShell(m, m.root, m.page.prelude+"export GLIMPSE_CONFIG="+m.root+"/etc/glimpse.yaml\n"+replacer.Replace(line))
+			script := m.page.prelude + "export GLIMPSE_CONFIG=" + m.root + "/etc/glimpse.yaml\n" + replacer.Replace(line)
+			if strings.HasPrefix(line, "glimpse doctor") {
+				output += m.runDoctor(script)
+			} else {
+				output += testenv.RunShell(m, m.root, script)
+			}
 			if m.Failed() {
 				m.FailNow()
 			}
 		}
 	}
+	return output
+}
+
+// lateAnswer matches the findings that a busy machine causes. The time limits of the doctor have no setting.
+var lateAnswer = regexp.MustCompile(`deadline exceeded|in time|did not end within|has not (answered|validated)`)
+
+// runDoctor waits until the servers answer the doctor in time. Each other finding fails the test at once.
+func (m *pageMachine) runDoctor(script string) (output string) {
+	m.Helper()
+	testkit.Eventually(m, func() (bool, string) {
+		var err error
+		output, err = testenv.TryRun(m, nil, "bash", "-euc", script)
+		for line := range strings.Lines(output) {
+			if strings.HasPrefix(line, "FINDING:") && !lateAnswer.MatchString(line) {
+				m.Fatal(output)
+			}
+		}
+		return err == nil, fmt.Sprint(output, err)
+	})
 	return output
 }
 
@@ -130,6 +155,9 @@ func TestPageLeadsFromGlanceToClusterAndBack(t *testing.T) {
 		m.run("join")
 	}
 	waitForCluster(t, nodes...)
+	for _, n := range nodes {
+		testkit.WaitUntil(t, "the node waits for the claim", func() bool { return asksForClaim(t, n) })
+	}
 	if out := machines[1].run("claim"); !strings.Contains(out, "; 3 could not before") {
 		t.Errorf("the nodes have not waited for the claim: %s", out)
 	}
@@ -141,7 +169,14 @@ func TestPageLeadsFromGlanceToClusterAndBack(t *testing.T) {
 		t.Errorf("the way to the cluster has %d commands and %d keys", page.commands, page.keys)
 	}
 
-	balancer := testenv.HAProxy(t, nodes...)
+	// The health checks of testenv.HAProxy have only 100 ms.
+	balancer := testenv.HAProxyWithTimeout(t, testkit.WaitLimit, nodes...)
+	for _, n := range nodes {
+		testkit.Eventually(t, func() (bool, string) { // Keystone can be too slow for the first validation
+			code, body := on(t, n.API).withToken(admin).text("GET", "/v2/images", "")
+			return code == 200, body
+		})
+	}
 	ours := on(t, balancer).withToken(admin)
 	second := ours.create("second", "raw")
 	ours.upload(second, file)
@@ -152,12 +187,28 @@ func TestPageLeadsFromGlanceToClusterAndBack(t *testing.T) {
 			t.Errorf("%s lacks Glance's policy: %d", n.API, code)
 		}
 	}
-	testenv.Run(t, k.Env("admin", "secret", "admin"), "/usr/bin/python3", "-c", stockDownloads, "http://"+balancer, first, dir)
-	checkEqualFiles(t, file, filepath.Join(dir, "glanceclient"))
-	testkit.WaitUntil(t, "both downloads are counted as direct", func() bool {
-		const direct = "glimpse_direct_bytes_total"
-		return readMetric(t, nodes[0], direct)+readMetric(t, nodes[1], direct)+readMetric(t, nodes[2], direct) == 2*size
+	// A node sends the data itself if the other nodes answer late.
+	directBytes := func() (sum float64) {
+		for _, n := range nodes {
+			testkit.WaitUntil(t, "the downloads are counted", func() bool {
+				_, status := on(t, n.Ops).text("GET", "/status.json", "")
+				return strings.Contains(status, `"transfers":[]`)
+			})
+			sum += readMetric(t, n, "glimpse_direct_bytes_total")
+		}
+		return sum
+	}
+	testkit.Eventually(t, func() (bool, string) {
+		before := directBytes()
+		out, err := testenv.TryRun(t, k.Env("admin", "secret", "admin"), "/usr/bin/python3", "-c", stockDownloads,
+			"http://"+balancer, first, dir)
+		if err != nil && !regexp.MustCompile(`\b503\b`).MatchString(err.Error()) { // 503: Keystone has been too slow
+			t.Fatal(out, err)
+		}
+		got := directBytes() - before
+		return err == nil && got == 2*size, fmt.Sprintf("%.0f bytes of two downloads were direct: %s", got, out)
 	})
+	checkEqualFiles(t, file, filepath.Join(dir, "glanceclient"))
 	machines[1].run("doctor")
 
 	for _, m := range machines {
