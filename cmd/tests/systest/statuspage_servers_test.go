@@ -184,3 +184,29 @@ func testTopInTerminal(t *testing.T, n *testenv.Node) {
 		t.Errorf("glimpse top shows %q", shown.String())
 	}
 }
+
+// A node leaves the gossip while the end of a download is in its send buffer, and still answers its operator then.
+func TestNodeThatHasLeftStillShowsItself(t *testing.T) {
+	t.Parallel()
+	n, file := testenv.Cluster(t, 1)[0], filepath.Join(t.TempDir(), "image")
+	random(t, file, 24<<10)
+	id := on(t, n.API).create("small", "raw")
+	on(t, n.API).upload(id, file)
+	conn, err := testkit.DialWithSmallBuffer(t.Context(), n.API)
+	testkit.Must(t, err)
+	defer conn.Close()
+	_, err = fmt.Fprintf(conn, "GET /v2/images/%s/file HTTP/1.1\r\nHost: localhost\r\n\r\n", id)
+	testkit.Must(t, err)
+	_, err = conn.Read(make([]byte, 1))
+	testkit.Must(t, err)
+	n.Signal(unix.SIGTERM)
+	testkit.WaitUntil(t, "the node has left", func() bool {
+		_, members := on(t, n.Ops).text("GET", "/cluster", "")
+		return strings.Contains(members, `"nodes":[]`)
+	})
+	_, status := on(t, n.Ops).text("GET", "/status.json", "")
+	if !strings.Contains(status, `"self":"n1"`) || !strings.Contains(status, "it is stopping, and no other node") {
+		t.Error(status)
+	}
+	n.Kill()
+}
