@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"glimpse/backends"
+	"glimpse/proxy/parallel"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
@@ -41,7 +42,7 @@ func (a *Admin) AbandonStore(ctx context.Context, store string, dryRun bool, rep
 		return err
 	}
 	found := make([]*LostCopy, len(ids)) // nil: the record could not be read
-	err = RunJobs(ctx, make([]Job, len(ids)), func(ctx context.Context, i int) error {
+	err = parallel.RunJobs(ctx, make([]parallel.Job, len(ids)), func(ctx context.Context, i int) error {
 		m, err := a.loadWithData(ctx, ids[i])
 		if found[i] = nil; err != nil {
 			return err

@@ -9,8 +9,6 @@
 // Before a command relies on data that it has written, it asks the running nodes through the database whether they
 // read the data too (questions.go, answers.go).
 //
-// A command works on several images at once through RunJobs (jobs.go).
-//
 // Guarantees:
 //
 //   - The record of a store contains no secret.

@@ -12,6 +12,7 @@ import (
 	"glimpse/backends"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
+	"glimpse/proxy/parallel"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -27,7 +28,7 @@ type Move struct {
 	// Due is the time for FinishMove. A command does not notify the nodes, so until then their cached records may name
 	// only the old copy.
 	Due time.Time
-	Job Job // for FinishMove
+	Job parallel.Job // for FinishMove
 
 	from     string
 	verified int64 // id of the new location
@@ -68,7 +69,7 @@ func (a *Admin) BeginMove(ctx context.Context, imageID, from, to string, progres
 	if m, err = a.loadToMove(ctx, imageID); err != nil {
 		return Move{}, err
 	}
-	move.Job = NewJob(m)
+	move.Job = parallel.NewJob(m)
 	err = fmt.Errorf("the copy in the store %s was removed meanwhile", to)
 	for _, l := range a.Stores().In(m, to) { // after a repair, the store has a lost and a correct copy
 		if err = a.verifyNewCopy(ctx, m, l, from, progress); err == nil {

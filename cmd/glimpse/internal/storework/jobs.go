@@ -9,6 +9,7 @@ import (
 
 	"glimpse/cmd/glimpse/internal/progress"
 	"glimpse/cmd/glimpse/internal/storage"
+	"glimpse/proxy/parallel"
 	"glimpse/registry/image"
 
 	"github.com/dustin/go-humanize/english"
@@ -17,7 +18,7 @@ import (
 
 // imageJobs runs the jobs of a command with one progress bar. Its Write prints a line in place of the bar.
 type imageJobs struct {
-	jobs []storage.Job
+	jobs []parallel.Job
 	out  io.Writer
 
 	mu   sync.Mutex
@@ -29,19 +30,19 @@ type imageJobs struct {
 func newImageJobs(out io.Writer, what string, passes int64, list []image.Image) *imageJobs {
 	j, total := &imageJobs{out: out}, int64(0)
 	for _, m := range list {
-		j.jobs, j.left = append(j.jobs, storage.NewJob(m)), append(j.left, passes*ImageSize(m))
+		j.jobs, j.left = append(j.jobs, parallel.NewJob(m)), append(j.left, passes*ImageSize(m))
 		total += passes * ImageSize(m)
 	}
 	j.bar = progress.NewBar(total, what)
 	return j
 }
 
-// run is storage.RunJobs.
+// run is parallel.RunJobs.
 func (j *imageJobs) run(
 	ctx context.Context, work func(ctx context.Context, i int, progress func(int)) error, report func(int, error) error,
 ) error {
 	defer func() { _ = j.bar.Finish() }()
-	return storage.RunJobs(ctx, j.jobs, func(ctx context.Context, i int) error {
+	return parallel.RunJobs(ctx, j.jobs, func(ctx context.Context, i int) error {
 		defer j.count(i, j.left[i]) // also a skipped or failed image advances the bar
 		return work(ctx, i, func(n int) { j.count(i, int64(n)) })
 	}, report)

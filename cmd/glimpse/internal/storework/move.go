@@ -9,6 +9,7 @@ import (
 
 	"glimpse/cmd/glimpse/doctor"
 	"glimpse/cmd/glimpse/internal/storage"
+	"glimpse/proxy/parallel"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
 )
@@ -113,11 +114,11 @@ func (m *mover) finishBatch(ctx context.Context) error {
 	}
 	m.lackedNodes = m.lackedNodes || !hasNodes
 	m.queue = m.queue[n:]
-	jobs, waits := make([]storage.Job, n), make([]bool, n)
+	jobs, waits := make([]parallel.Job, n), make([]bool, n)
 	for i, move := range batch {
 		jobs[i] = move.Job
 	}
-	return storage.RunJobs(ctx, jobs, func(ctx context.Context, i int) (err error) {
+	return parallel.RunJobs(ctx, jobs, func(ctx context.Context, i int) (err error) {
 		waits[i], err = m.w.FinishMove(ctx, batch[i])
 		return err
 	}, func(i int, err error) error {

@@ -9,6 +9,7 @@ import (
 	"glimpse/cmd/glimpse/internal/imagenames"
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/operations"
+	"glimpse/proxy/parallel"
 	"glimpse/registry/image"
 )
 
@@ -27,7 +28,7 @@ func (c Rename) Do(ctx context.Context, w *storage.Admin, out, stderr io.Writer)
 	}
 	if c.DryRun {
 		warnings := make([]string, len(list))
-		return storage.RunJobs(ctx, make([]storage.Job, len(list)), func(ctx context.Context, i int) error {
+		return parallel.RunJobs(ctx, make([]parallel.Job, len(list)), func(ctx context.Context, i int) error {
 			warnings[i] = describeName(ctx, w, list[i].ID, c.Store)
 			return nil
 		}, func(i int, _ error) error {
@@ -113,7 +114,7 @@ func (c Rename) selectImages(ctx context.Context, w *storage.Admin) (list []imag
 		return nil, fmt.Errorf("store %s has no image %s on this node", c.Store, missing[0])
 	}
 	names := make([]operations.NameReport, len(all))
-	err = storage.RunJobs(ctx, make([]storage.Job, len(all)), func(ctx context.Context, i int) (err error) {
+	err = parallel.RunJobs(ctx, make([]parallel.Job, len(all)), func(ctx context.Context, i int) (err error) {
 		names[i], err = w.CheckName(ctx, all[i], c.Store)
 		return err
 	}, func(i int, err error) error {

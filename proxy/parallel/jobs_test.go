@@ -1,4 +1,4 @@
-package storage
+package parallel
 
 import (
 	"context"
@@ -37,6 +37,7 @@ func TestJobsAreLimitedInNumberAndBytes(t *testing.T) {
 	}{
 		"none":    {},
 		"small":   {make([]Job, maxJobs+1), append(make([]int, maxJobs), 1)},
+		"deletes": {Deletions(maxJobs/2 + 1), append(make([]int, maxJobs/2), 1)},
 		"medium":  {[]Job{half, half, half, {}}, []int{0, 0, 1, 1}},
 		"large":   {[]Job{{}, large, {}, {}}, []int{0, 1, 2, 2}},
 		"unknown": {[]Job{{}, unknown, {}}, []int{0, 1, 2}},

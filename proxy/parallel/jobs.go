@@ -1,8 +1,9 @@
-package storage
+package parallel
 
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,7 +29,7 @@ const (
 	maxRetryDelay = 10 * time.Second
 )
 
-// Job describes the work of a command on one image. The zero value moves no data.
+// Job describes the work on one image. The zero value moves no data.
 type Job struct {
 	Size  int64 // of the data
 	Alone bool  // the job may need all memory of the command
@@ -47,6 +48,10 @@ func NewJob(m image.Image) Job {
 	}
 	return j
 }
+
+// Deletions returns n jobs that move no data, and of which only half as many as usual run at once. A deletion needs
+// several transactions, and more of them would keep the requests of other clients waiting for the database.
+func Deletions(n int) []Job { return slices.Repeat([]Job{{Size: 2 * jobBytes / maxJobs}}, n) }
 
 // RunJobs calls work for several jobs at once, and report for one job after the other, in the order of the list. Jobs
 // with the same image or a common object never overlap, and keep their order. work must be safe to repeat.
