@@ -67,6 +67,20 @@ func WithBulkDeletion(ctx context.Context) context.Context {
 // IsBulkDeletion reports whether ctx comes from WithBulkDeletion.
 func IsBulkDeletion(ctx context.Context) bool { return ctx.Value(bulkKey{}) != nil }
 
+type deletionsBeforeKey struct{}
+
+// WithDeletionsBefore marks work for deletions that were all recorded before t. They share one scan of the locations
+// that begins at t or later, so they miss no change that happened before they were recorded.
+func WithDeletionsBefore(ctx context.Context, t time.Time) context.Context {
+	return context.WithValue(ctx, deletionsBeforeKey{}, t)
+}
+
+// DeletionsBefore returns the time of WithDeletionsBefore, or the zero time.
+func DeletionsBefore(ctx context.Context) time.Time {
+	t, _ := ctx.Value(deletionsBeforeKey{}).(time.Time)
+	return t
+}
+
 // Disposer is the only code that deletes the objects of ended uploads, as Uploads.ReapUpload decides.
 type Disposer struct {
 	Uploads Uploads

@@ -16,6 +16,7 @@ import (
 // Delete removes the record and then the data. The caller has checked the permission. A
 // running upload of the image notices the deletion and removes its own data. If data can't
 // be removed now, for example because the store is unreachable, the reaper removes it later.
+// In a long series of deletions, the data can go a moment after the answer; see series.go.
 func (s *Service) Delete(ctx context.Context, m image.Image) error {
 	if !m.Protected {
 		for _, l := range m.Locations {
@@ -45,7 +46,9 @@ func (s *Service) Delete(ctx context.Context, m image.Image) error {
 	}
 	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
 	defer cancel()
-	s.deleteAllData(cleanupCtx, deleted, deleted.Locations)
+	if !s.joinSeries(cleanupCtx, deleted) {
+		s.deleteAllData(cleanupCtx, deleted, deleted.Locations)
+	}
 	if staged {
 		s.discardStaged(cleanupCtx, deleted.ID)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"glimpse/proxy/parallel"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
@@ -18,10 +19,14 @@ const (
 	scrubMost, maxFailedScrubs = 1000, 100_000
 	// An image pauses for half of the time since its first failure, up to maxScrubPause.
 	maxScrubPause = time.Hour
+	// For more than maxOwnScans images, one shared scan of the locations costs less than a search for each.
+	maxOwnScans = 2
 )
 
 // failedScrubs has the images whose last transaction has failed, by id. A restart forgets them.
-type failedScrubs map[string]struct {
+type failedScrubs map[string]failedScrub
+
+type failedScrub struct {
 	since, next time.Time
 	err         error
 }
@@ -52,31 +57,42 @@ func (s *Service) Scrub(ctx context.Context, age time.Duration) (r registry.Repo
 	return r, errors.Join(derr, err, s.deleteDataOf(ctx, unheld, s.cfg.Registry.RemoveHolds, before, failed, &r))
 }
 
-// deleteDataOf deletes the data at the locations that finish returns. Images that have failed before come last.
+// deleteDataOf deletes the data at the locations that finish returns, for several images at once. Images that have
+// failed before come last.
 func (s *Service) deleteDataOf(
 	ctx context.Context, ids []string, finish func(context.Context, string) (image.Image, error),
 	before, failed failedScrubs, r *registry.Report,
 ) (first error) {
 	slices.SortStableFunc(ids, func(a, b string) int { return before[a].since.Compare(before[b].since) })
-	for _, id := range ids {
-		f := before[id]
+	results := make([]failedScrub, len(ids))
+	if len(ids) > maxOwnScans {
+		ctx = registry.WithDeletionsBefore(ctx, time.Now())
+	}
+	_ = parallel.RunJobs(ctx, parallel.Deletions(len(ids)), func(ctx context.Context, i int) error {
+		f := before[ids[i]]
 		//mutate:true TestFailingImagesWaitLongerAndBlockNoScrub
 		if now := time.Now(); !now.Before(f.next) || periodic.IsRequested(ctx) {
-			if pause.ForRequest(ctx) != nil {
-				break
+			if err := pause.ForRequest(ctx); err != nil {
+				return err
 			}
 			var m image.Image
-			if m, f.err = finish(ctx, id); f.err == nil {
+			if m, f.err = finish(ctx, ids[i]); f.err == nil {
 				s.DeleteRemoved(ctx, m, m.Locations)
-				r.Done++
 			}
 			f.since = cmp.Or(f.since, now)
 			f.next = now.Add(min(now.Sub(f.since)/2, maxScrubPause))
 		}
-		if r.Seen++; f.err != nil && image.KindOf(f.err) != image.NotFound { // restored, or deleted by another node
+		results[i] = f
+		return nil
+	}, func(i int, _ error) error {
+		f := results[i]
+		if r.Seen++; f.err == nil {
+			r.Done++
+		} else if image.KindOf(f.err) != image.NotFound { // restored, or deleted by another node
 			r.Kept++
-			failed[id], first = f, cmp.Or(first, f.err) // a pause does not hide the failure
+			failed[ids[i]], first = f, cmp.Or(first, f.err) // a pause does not hide the failure
 		}
-	}
+		return nil
+	}) // fails only at the end of ctx
 	return first
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -76,7 +77,7 @@ func TestOnlyTheScrubberSharesAScan(t *testing.T) {
 type cloggedScrubs struct {
 	Registry
 	err      error
-	attempts int
+	attempts atomic.Int64
 }
 
 func (c *cloggedScrubs) PendingDeletes(ctx context.Context, age time.Duration, n int) (ids []string, _ error) {
@@ -91,7 +92,7 @@ func (c *cloggedScrubs) FinishDelete(ctx context.Context, id string, age time.Du
 	if !strings.HasPrefix(id, "old") {
 		return c.Registry.FinishDelete(ctx, id, age)
 	}
-	c.attempts++
+	c.attempts.Add(1)
 	return image.Image{}, c.err
 }
 
@@ -112,8 +113,8 @@ func TestFailingImagesWaitLongerAndBlockNoScrub(t *testing.T) {
 		}
 		db.err = image.Errorf(image.NotFound, "The image is gone.")
 		time.Sleep(maxScrubPause)
-		if _, err := b.Scrub(t.Context(), 0); err != nil || db.attempts > 12*scrubMost {
-			t.Errorf("%d attempts: %v", db.attempts, err)
+		if _, err := b.Scrub(t.Context(), 0); err != nil || db.attempts.Load() > 12*scrubMost {
+			t.Errorf("%d attempts: %v", db.attempts.Load(), err)
 		}
 	})
 }

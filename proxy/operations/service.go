@@ -91,6 +91,7 @@ type Service struct {
 	origin *origin.Source
 	stores *origin.Stores
 	twins  *twins.Guard
+	series *deletionSeries
 	temp   *gate.Gate // for the parts in Config.TempDir
 
 	conversions, earlyConversions *pause.Slots // see maxConversions
@@ -113,8 +114,8 @@ func New(c Config) (*Service, error) {
 	})
 	return &Service{
 		cfg: c, twins: guard, origin: c.Origin, stores: c.Stores, temp: gate.New(gate.Config{}),
-		commandMemory: semaphore.NewWeighted(commandBuffers),
-		conversions:   pause.NewSlots(maxConversions, 1), earlyConversions: pause.NewSlots(maxConversions, 1),
+		commandMemory: semaphore.NewWeighted(commandBuffers), series: newDeletionSeries(),
+		conversions: pause.NewSlots(maxConversions, 1), earlyConversions: pause.NewSlots(maxConversions, 1),
 	}, nil
 }
 

@@ -33,6 +33,7 @@ const (
 
 // locationScan knows the keys of the objects that the rows of image_locations name.
 type locationScan struct {
+	began time.Time
 	ended time.Time
 	seed  maphash.Seed
 	keys  []rowKey // sorted
@@ -75,13 +76,22 @@ func (s *sharedScans) countOwn() {
 	s.own.Add(1)
 }
 
+func usesSharedScan(ctx context.Context) bool {
+	return registry.IsBulkDeletion(ctx) || !registry.DeletionsBefore(ctx).IsZero()
+}
+
 // prepareScan makes a shared scan if many deletions need one. It runs before their transactions, which hold a connection and locks.
 func (db *DB) prepareScan(ctx context.Context) error {
-	s := &db.scans
+	s, recorded := &db.scans, registry.DeletionsBefore(ctx)
 	isDue := func() bool {
-		return s.valid() == nil && s.own.Load() >= ownScans && time.Since(time.Unix(s.began.Load(), 0)) < scanLifetime
+		scan := s.valid()
+		if !recorded.IsZero() {
+			//mutate:replace proxy/operations.TestSeriesKeepsObjectThatAnotherImageUses || scan.began.Before(recorded) =>
+			return scan == nil || scan.began.Before(recorded)
+		}
+		return scan == nil && s.own.Load() >= ownScans && time.Since(time.Unix(s.began.Load(), 0)) < scanLifetime
 	}
-	if !registry.IsBulkDeletion(ctx) || !isDue() {
+	if !usesSharedScan(ctx) || !isDue() {
 		return nil
 	}
 	select {
@@ -104,13 +114,14 @@ func (db *DB) prepareScan(ctx context.Context) error {
 // scanLocations also reads the rows that are not committed yet: they have their ids already.
 func (db *DB) scanLocations(ctx context.Context, which engine.Clause) (*locationScan, error) {
 	defer db.pool.Observe("scan locations")()
+	began := time.Now()
 	//mutate:replace TestSharedScanSeesUncommittedLocation LevelReadUncommitted => LevelReadCommitted
 	tx, err := db.pool.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadUncommitted, ReadOnly: true})
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = tx.Rollback() }() // it has written nothing
-	scan := &locationScan{seed: maphash.MakeSeed()}
+	scan := &locationScan{seed: maphash.MakeSeed(), began: began}
 	//mutate:replace TestSharedScanFindsLaterLocations newestRows => 0
 	anchor, err := engine.QueryRow(ctx, tx, "SELECT id, image_id FROM image_locations ORDER BY id DESC LIMIT 1 OFFSET ?", newestRows)
 	if err != nil {
@@ -159,7 +170,7 @@ func (w *writer) scannedRows(url image.Secret, batch *locationScan) engine.Claus
 	all, shared := engine.Clause{SQL: "1 = 1"}, &w.db.scans
 	scan := shared.valid()
 	//mutate:false TestSingleDeletionReadsAllLocations
-	if !registry.IsBulkDeletion(w.Ctx) {
+	if !usesSharedScan(w.Ctx) {
 		if scan = batch; scan == nil || !slices.Contains(scan.only, image.ParseObject(url).Key) {
 			return all
 		}

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
 	"glimpse/registry/sqlstore/internal/engine"
@@ -72,7 +71,7 @@ func (s *scanBatches) gather(ctx context.Context, b *scanBatch, asked time.Time)
 // scanFor precedes a transaction that searches for the users of these objects, and returns its writer.scan. One scan
 // runs at a time, and the waiting callers hold no connection.
 func (db *DB) scanFor(ctx context.Context, urls ...image.Secret) (*locationScan, error) {
-	if registry.IsBulkDeletion(ctx) || len(urls) == 0 {
+	if usesSharedScan(ctx) || len(urls) == 0 {
 		return nil, db.prepareScan(ctx)
 	}
 	for ctx.Err() == nil {
@@ -117,7 +116,7 @@ func (db *DB) scanBatch(ctx context.Context, b *scanBatch, asked time.Time) {
 // scanForUpload is scanFor for the objects of an upload.
 func (db *DB) scanForUpload(ctx context.Context, token string) (*locationScan, error) {
 	var urls []image.Secret
-	if !registry.IsBulkDeletion(ctx) {
+	if !usesSharedScan(ctx) {
 		up, name, err := db.LoadUpload(ctx, token)
 		if err != nil && image.KindOf(err) != image.Gone {
 			return nil, err

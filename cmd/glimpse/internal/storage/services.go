@@ -54,6 +54,9 @@ func (s *Stores) OpenOperations(c operations.Config) (*Admin, error) {
 	if s.Config.Node.Role != "client" {
 		s.Background(a.answerCommands)
 	}
+	if s.DB != nil {
+		s.Background(func(ctx context.Context) { service.RunDeletionSeries(ctx, s.DB) })
+	}
 	return a, nil
 }
 

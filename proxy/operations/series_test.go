@@ -1,0 +1,168 @@
+package operations
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"glimpse/backends"
+	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
+	"glimpse/registry"
+	"glimpse/registry/image"
+	"glimpse/registry/sqlstore"
+	"glimpse/registry/sqlstore/sqltest"
+)
+
+// seriesBench counts the scans of the locations.
+type seriesBench struct {
+	*bench
+	db     *sqltest.Parts
+	scans  atomic.Int64
+	images []image.Image
+	stop   func() // ends RunDeletionSeries
+}
+
+// newSeriesBench has some images with data. The rows of a further, deleted image fill the table.
+func newSeriesBench(t *testing.T, images, rows int, change func(*settings)) *seriesBench {
+	b, path := &seriesBench{}, filepath.Join(sqltest.MemoryDir(t), "registry.db")
+	testkit.Must(t, sqltest.CreateDatabase(path))
+	b.db = sqltest.Open(t, sqlstore.Config{URL: "sqlite:" + path, Observe: func(op string, _ time.Duration) {
+		if op == "scan locations" {
+			b.scans.Add(1)
+		}
+	}})
+	b.bench = newBench(t, func(s *settings) {
+		s.Registry.(*faulty).Registry = b.db.DB
+		if change != nil {
+			change(s)
+		}
+	})
+	for range images {
+		m, err := b.upload(b.queued(nil), strings.NewReader("data"), -1)
+		testkit.Must(t, err)
+		b.images = append(b.images, m)
+	}
+	filler := b.queued(nil)
+	testkit.Must(t, b.Delete(t.Context(), filler))
+	b.exec("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?)"+
+		" INSERT INTO image_locations (image_id, value, created_at, deleted, status, meta_data)"+
+		" SELECT ?, 'mem://m/old' || i, '2026-01-01 00:00:00', 1, 'deleted', '{}' FROM n", rows, filler.ID)
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { b.RunDeletionSeries(ctx, b.db.DB) })
+	b.stop = func() { cancel(); running.Wait() }
+	t.Cleanup(b.stop)
+	synctest.Wait()
+	return b
+}
+
+func (b *seriesBench) exec(query string, args ...any) {
+	b.t.Helper()
+	_, err := b.db.Pool.ExecContext(b.t.Context(), query, args...)
+	testkit.Must(b.t, err)
+}
+
+func (b *seriesBench) deleteAll(images []image.Image) {
+	b.t.Helper()
+	for _, m := range images {
+		testkit.Must(b.t, b.Delete(b.t.Context(), m))
+	}
+}
+
+func TestSeriesOfDeletionsSharesOneScan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newSeriesBench(t, 4*loneDeletions, manyLocations, nil)
+		b.deleteAll(b.images)
+		time.Sleep(2 * seriesWait)
+		if n := b.scans.Load(); n != loneDeletions+1 || b.store.Len() != 0 {
+			t.Errorf("%d scans, %d objects are left", n, b.store.Len())
+		}
+	})
+}
+
+// The second batch must not trust the scan of the first one.
+func TestSeriesKeepsObjectThatAnotherImageUses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newSeriesBench(t, loneDeletions+4, manyLocations, nil)
+		user, shared, unused := b.images[0], b.images[1], b.images[2]
+		b.deleteAll(b.images[3:])
+		time.Sleep(2 * seriesWait)
+		b.deleteAll([]image.Image{shared, unused})
+		if b.store.Len() != 3 {
+			t.Fatalf("%d objects before the second batch", b.store.Len())
+		}
+		b.exec("UPDATE image_locations SET value = ? WHERE image_id = ?", shared.Locations[0].URL.Reveal(), user.ID)
+		time.Sleep(2 * seriesWait)
+		_, err := b.store.Stat(t.Context(), backends.NewLocator(shared.Locations[0].URL.Reveal()))
+		if err != nil || b.store.Len() != 2 {
+			t.Errorf("%d objects, the shared one: %v", b.store.Len(), err)
+		}
+	})
+}
+
+func TestReaperDeletesSeriesOfStoppedNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newSeriesBench(t, loneDeletions+1, manyLocations, nil)
+		b.deleteAll(append(b.images, b.foreign([]byte("of a Glance"), nil)))
+		if b.stop(); b.store.Len() != 2 {
+			t.Fatalf("%d objects wait", b.store.Len())
+		}
+		reaper := registry.Reaper{Uploads: b.reg, Deleter: b.Service, Access: b.origin.Reach(), Log: b.cfg.Log}
+		if _, err := reaper.RunOnce(t.Context()); err != nil || b.store.Len() != 0 {
+			t.Errorf("%d objects are left: %v", b.store.Len(), err)
+		}
+	})
+}
+
+// storeWithClones can refuse to delete an object, like Ceph.
+type storeWithClones struct{ *mem.Store }
+
+func (s storeWithClones) Caps() backends.Caps {
+	c := s.Store.Caps()
+	c.InUse = true
+	return c
+}
+
+func TestDataGoesBeforeTheAnswerInSmallDatabaseAndWithClones(t *testing.T) {
+	withClones := func(s *settings) { s.Stores[0].Backend = storeWithClones{s.Stores[0].Backend.(*mem.Store)} }
+	for rows, change := range map[int]func(*settings){manyLocations / 2: nil, manyLocations: withClones} {
+		t.Run(fmt.Sprint(rows), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := newSeriesBench(t, loneDeletions+2, rows, change)
+				if b.deleteAll(b.images); b.store.Len() != 0 {
+					t.Errorf("%d objects are left", b.store.Len())
+				}
+			})
+		})
+	}
+}
+
+// slowDeletes needs a second for each deletion.
+type slowDeletes struct{ *mem.Store }
+
+func (s slowDeletes) Delete(ctx context.Context, at backends.Locator) error {
+	time.Sleep(time.Second)
+	return s.Store.Delete(ctx, at)
+}
+
+func TestScrubberDeletesEightImagesAtOnceAfterOneScan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newSeriesBench(t, 24, manyLocations, func(s *settings) {
+			s.DelayedDelete, s.Stores[0].Backend = true, slowDeletes{s.Stores[0].Backend.(*mem.Store)}
+		})
+		b.deleteAll(b.images)
+		began := time.Now()
+		r, err := b.Scrub(t.Context(), 0)
+		rounds := int(time.Since(began).Seconds())
+		if err != nil || r.Done != 24 || b.store.Len() != 0 || rounds != 3 || b.scans.Load() != 1 {
+			t.Errorf("%+v, %d objects, %d rounds, %d scans: %v", r, b.store.Len(), rounds, b.scans.Load(), err)
+		}
+	})
+}
