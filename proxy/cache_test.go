@@ -290,6 +290,42 @@ func TestRemovalStopsReadOfQueuedImage(t *testing.T) {
 	}
 }
 
+func TestQueueReadsSmallImagesAtOnceAndLeavesTheRest(t *testing.T) {
+	const atOnce = 16
+	n := newNode(t, nil)
+	for i := range atOnce + 2 {
+		id := n.newImage(memberToken, "")
+		n.store.Replace(id, backendtest.MakeData(1000+i))
+		testkit.Must(t, n.setLocation(id, "mem://m/"+id, int64(1000+i)))
+		testkit.Must(t, n.registry.QueueImage(t.Context(), id, 0))
+	}
+	n.origin.blocked = make(chan struct{})
+	_, stop := n.runCachingUntil(caching.Config{Registry: n.registry, Cache: n.cache, Interval: 20 * time.Millisecond})
+	testkit.WaitUntil(t, "the reads have begun", func() bool { return n.origin.blockedReads.Load() >= atOnce })
+	if _, ok, err := n.registry.ClaimCacheJob(t.Context(), "", 0); !ok {
+		t.Errorf("no job is left for another node: %v", err)
+	}
+	stop()
+	var jobs []registry.Job
+	for i := range atOnce + 2 {
+		j, ok, err := n.registry.ClaimCacheJob(t.Context(), "", time.Hour)
+		if !ok {
+			t.Fatalf("the stopped node has returned only %d jobs: %v", i, err)
+		}
+		jobs = append(jobs, j)
+	}
+	for _, j := range jobs {
+		_, err := n.registry.PostponeJob(t.Context(), j, 0)
+		testkit.Must(t, err)
+	}
+	close(n.origin.blocked)
+	n.startCaching()
+	testkit.WaitUntil(t, "the queue is empty", func() bool { return len(n.cacheState().Queued) == 0 })
+	if cached := n.cacheState().Cached; len(cached) != atOnce+2 {
+		t.Errorf("%d images are cached", len(cached))
+	}
+}
+
 // An image that can't be read leaves the queue after some attempts.
 func TestUnreadableImageLeavesQueue(t *testing.T) {
 	n := newNode(t, nil)

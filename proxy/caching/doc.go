@@ -26,5 +26,5 @@
 // carried out. Nothing in this package is on the path of a download, except for CountRead, which never
 // waits.
 //
-// Service.mu protects the running read and the recent removals. It is not held during I/O.
+// Service.mu protects the running reads and the recent removals. It is not held during I/O.
 package caching

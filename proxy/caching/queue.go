@@ -1,6 +1,7 @@
 package caching
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,12 +9,16 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/proxy/parallel"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
 )
 
 const (
+	// A node takes further images from the queue until it has maxReads images or readBytes bytes. So it never reads
+	// two large images at once: the requests for one such image are parallel already.
+	maxReads, readBytes = 16, 64 << 20
 	// maxTries is the number of attempts to read an image.
 	maxTries = 5
 	// jobLease is the time after which another node reads the image if this node fails.
@@ -38,26 +43,59 @@ type runningRead struct {
 	cancel  context.CancelFunc
 }
 
-// readQueued reads the queued images that are due.
-func (s *Service) readQueued(ctx context.Context) (registry.Report, error) {
-	var r registry.Report
-	for pause.ForRequest(ctx) == nil {
-		j, ok, err := s.cfg.Registry.ClaimCacheJob(ctx, s.cfg.Zone, jobLease)
-		if err != nil || !ok {
+// readQueued reads the queued images that are due, several small ones at once.
+func (s *Service) readQueued(ctx context.Context) (r registry.Report, _ error) {
+	for {
+		jobs, err := s.claimJobs(ctx)
+		if len(jobs) == 0 {
 			return r, err
 		}
-		r.Seen++
-		done, err := s.processJob(ctx, j)
+		isDone := make([]bool, len(jobs))
+		_ = parallel.RunJobs(ctx, make([]parallel.Job, len(jobs)), func(ctx context.Context, i int) (err error) {
+			isDone[i], err = s.processJob(ctx, jobs[i])
+			return err
+		}, func(i int, failure error) error {
+			r.Count(isDone[i] && failure == nil)
+			err = cmp.Or(err, failure)
+			return nil
+		}) // fails only at the end of ctx
+		if ctx.Err() != nil {
+			return r, s.returnJobs(ctx, jobs, isDone)
+		}
 		if err != nil {
 			return r, err
 		}
-		if done {
-			r.Done++
-		} else {
-			r.Kept++
+	}
+}
+
+// returnJobs leaves the unfinished jobs to another node, or to the next start.
+func (s *Service) returnJobs(ctx context.Context, jobs []registry.Job, isDone []bool) (err error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	for i, j := range jobs {
+		if !isDone[i] && err == nil {
+			_, err = s.cfg.Registry.PostponeJob(ctx, j, 0)
 		}
 	}
-	return r, nil
+	return err
+}
+
+// claimJobs reserves as many jobs as this node reads at once, and leaves the others to other nodes. A job that has
+// failed before ends the list, because the other reads may have been too many for its store or for the caches.
+func (s *Service) claimJobs(ctx context.Context) (jobs []registry.Job, _ error) {
+	for bytes := int64(0); len(jobs) < maxReads && bytes < readBytes && pause.ForRequest(ctx) == nil; {
+		j, ok, err := s.cfg.Registry.ClaimCacheJob(ctx, s.cfg.Zone, jobLease)
+		if err != nil || !ok {
+			return jobs, err
+		}
+		jobs = append(jobs, j)
+		m, err := s.cfg.Registry.Get(ctx, j.ImageID) // readImage handles the error
+		if err != nil || m.Size == nil || j.Tries > 0 {
+			break
+		}
+		bytes += *m.Size
+	}
+	return jobs, nil
 }
 
 // processJob reads an image and updates the queue. It returns only errors of the registry.
@@ -76,12 +114,11 @@ func (s *Service) processJob(ctx context.Context, j registry.Job) (done bool, er
 	if failure == nil {
 		failure = s.waitUntilListed(ctx, j)
 	}
+	if ctx.Err() != nil { // see returnJobs
+		return false, nil
+	}
 	after, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	if ctx.Err() != nil { // for another node, or the next start
-		_, err := s.cfg.Registry.PostponeJob(after, j, 0)
-		return false, err
-	}
 	now, err := s.cfg.Registry.CacheRemovals(after, before.Last)
 	if err != nil {
 		return false, err
@@ -112,12 +149,13 @@ func (s *Service) processJob(ctx context.Context, j registry.Job) (done bool, er
 func (s *Service) readImage(ctx context.Context, j registry.Job) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	read := &runningRead{j.ImageID, cancel}
 	s.mu.Lock()
-	s.current = &runningRead{j.ImageID, cancel}
+	s.reading[read] = true
 	s.mu.Unlock()
 	defer func() {
 		s.mu.Lock()
-		s.current = nil
+		delete(s.reading, read)
 		s.mu.Unlock()
 	}()
 	m, err := s.cfg.Registry.Get(ctx, j.ImageID)
@@ -177,6 +215,7 @@ func (s *Service) waitUntilListed(ctx context.Context, j registry.Job) error {
 	if len(strangers) > 0 { // they see only the saved lists
 		caches = FromRegistry(s.cfg.Registry)
 	}
+	wait := s.cfg.Interval / 256 // the cache often needs only a moment
 	for end := time.Now().Add(listingRounds * s.cfg.Interval); time.Now().Before(end); {
 		if all, err := caches.CachedImages(ctx, j.ImageID); err != nil || len(all) > 0 {
 			return err
@@ -184,9 +223,10 @@ func (s *Service) waitUntilListed(ctx context.Context, j registry.Job) error {
 		if err := s.renewLease(ctx, j); err != nil {
 			return err
 		}
-		if err := pause.For(ctx, s.cfg.Interval/4); err != nil {
+		if err := pause.For(ctx, wait); err != nil {
 			return err
 		}
+		wait = min(4*wait, s.cfg.Interval/4)
 	}
 	return errNotKept
 }

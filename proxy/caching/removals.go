@@ -42,8 +42,10 @@ func (s *Service) remove(r registry.CacheRemovals) {
 	objects := s.cfg.Cache.Objects()
 	until := time.Now().Add(refusalTime)
 	s.mu.Lock()
-	if s.current != nil && (r.All || removed[s.current.imageID]) {
-		s.current.cancel()
+	for read := range s.reading {
+		if r.All || removed[read.imageID] {
+			read.cancel()
+		}
 	}
 	for _, o := range s.queued.Values() {
 		if isRemoved(o) {

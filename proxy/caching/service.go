@@ -89,7 +89,7 @@ type Service struct {
 	markPinsTried func()
 
 	mu       sync.Mutex
-	current  *runningRead                         // nil: no queued image is being read
+	reading  map[*runningRead]bool                // the queued images that this node reads now
 	queued   *simplelru.LRU[string, chunk.Object] // objects of queued images that this node has read, by their Ref
 	recent   map[string]time.Time                 // image ids and keys that were removed recently, with the end of that time
 	allUntil time.Time                            // the same for a removal of all images
@@ -101,6 +101,7 @@ func New(c Config) *Service {
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	queued, _ := simplelru.NewLRU[string, chunk.Object](maxQueuedObjects, nil) // fails only for a size of 0
 	s := &Service{cfg: c, folder: gate.NewSerial(), queued: queued, recent: map[string]time.Time{}, isTurn: pause.IsTurn}
+	s.reading = map[*runningRead]bool{}
 	s.Caches = Caches{c.Registry, s.askAll}
 	s.reports = reports{saved: map[string]registry.CachedObject{}, lastPurge: time.Now()}
 	s.pinsTried = make(chan struct{})
