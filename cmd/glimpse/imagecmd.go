@@ -1,15 +1,12 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"slices"
 
-	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/internal/imagenames"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
@@ -21,62 +18,6 @@ type imageCmd struct {
 	Delete  imageDelete  `cmd:"" help:"Delete images."`
 	Link    imageLinkCmd `cmd:"" help:"Print a link with which an image can be downloaded without a token."`
 	Restore imageRestore `cmd:"" help:"Restore images that were deleted with api.delayed_delete, until api.scrub_time has passed."`
-}
-
-type imageDelete struct {
-	loginFlags
-	quietFlag
-	Images []string `arg:"" name:"image" help:"Ids or names of the images. A hidden image needs its id."`
-	DryRun bool     `help:"Only print the id, the name and the owner of each image that would be deleted."`
-}
-
-// Run finds all images before it deletes one, so that a deletion does not change the meaning of a later name.
-func (c imageDelete) Run(ctx context.Context, out io.Writer) error {
-	if c.Quiet && !c.DryRun {
-		out = io.Discard
-	}
-	return apiFlags{loginFlags: c.loginFlags, quietFlag: c.quietFlag}.withSession(ctx, func(ctx context.Context, s *imageapi.Session) error {
-		var found []imageapi.Record
-		var errs []error
-		for _, what := range c.Images {
-			m, err := s.FindForDeletion(ctx, what)
-			isSame := func(other imageapi.Record) bool { return other.Text("id") == m.Text("id") }
-			if err == nil && !slices.ContainsFunc(found, isSame) {
-				found = append(found, m)
-			}
-			if err != nil && (ctx.Err() != nil || imageapi.CodeOf(err) == imageapi.Unreachable) {
-				return err
-			}
-			errs = append(errs, err)
-		}
-		for _, m := range found {
-			//mutate:false TestCommandsRemoveOnlyWhatTheirFlagsName
-			if c.DryRun {
-				errs = append(errs, previewDeletion(out, m))
-				continue
-			}
-			id := m.Text("id")
-			err := s.DeleteImage(ctx, id)
-			if err == nil {
-				fmt.Fprintln(out, "deleted", printable(id))
-				continue
-			}
-			if errs = append(errs, fmt.Errorf("image %s: %w", id, err)); ctx.Err() != nil {
-				break
-			}
-		}
-		return errors.Join(errs...)
-	})
-}
-
-// previewDeletion fails for a protected image, with the code that its deletion would have.
-func previewDeletion(out io.Writer, m imageapi.Record) error {
-	what := fmt.Sprintf("%s (name %q, owner %s)", m.Text("id"), m.Text("name"), cmp.Or(m.Text("owner"), "none"))
-	if m["protected"] == true {
-		return imageapi.Errorf(imageapi.NotAllowed, "image %s is protected, so it can't be deleted", what)
-	}
-	_, err := fmt.Fprintln(out, "would delete", printable(what))
-	return err
 }
 
 type imageRestore struct {
