@@ -44,7 +44,9 @@ func (c imageDelete) Run(ctx context.Context, out io.Writer) error {
 }
 
 // findAll returns each image once, and the errors of the names that select no image.
-func (c imageDelete) findAll(ctx context.Context, s *imageapi.Session) (found []imageapi.Record, errs []error, _ error) {
+func (c imageDelete) findAll(
+	ctx context.Context, s *imageapi.Session,
+) (found []imageapi.Record, errs []error, _ error) {
 	records, seen := make([]imageapi.Record, len(c.Images)), map[string]bool{}
 	err := parallel.RunJobs(ctx, parallel.Deletions(len(records)), func(ctx context.Context, i int) (err error) {
 		records[i], err = s.FindForDeletion(ctx, c.Images[i])

@@ -14,8 +14,8 @@ import (
 )
 
 // Before data is deleted, a scan of all locations looks for other images that use it. A client that deletes one image
-// after the other would cause one scan for each. So in a large database, the requests of such a series only record their
-// deletions, and the data of many images goes together after one scan.
+// after the other would cause one scan for each. So in a large database, the requests of such a series only record
+// their deletions, and the data of many images goes together after one scan.
 const (
 	// A series begins after loneDeletions requests. The node permits another lone one after each loneInterval.
 	loneDeletions, loneInterval = 10, 10 * time.Second
