@@ -19,6 +19,7 @@ import (
 	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
+	"glimpse/proxy/parallel"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 )
@@ -120,7 +121,7 @@ func (a *Admin) CheckEach(ctx context.Context, list []origin.Store) (map[string]
 }
 
 func (a *Admin) checkEach(ctx context.Context, c config.Config, list []origin.Store) (map[string]StoreCheck, error) {
-	jobs, configs := make([]Job, len(list)), diagnosis.DecodeStores(c)
+	jobs, configs := make([]parallel.Job, len(list)), diagnosis.DecodeStores(c)
 	for i, st := range list { // a test would count the test object of another store in its place as unfinished
 		if oc := configs[st.ID]; oc.Driver != nil {
 			place := oc.Place()
@@ -130,11 +131,11 @@ func (a *Admin) checkEach(ctx context.Context, c config.Config, list []origin.St
 		}
 	}
 	results, byID := make([]StoreCheck, len(list)), map[string]StoreCheck{}
-	err := RunJobs(ctx, jobs, func(ctx context.Context, i int) error {
+	err := parallel.RunJobs(ctx, jobs, func(ctx context.Context, i int) error {
 		start := time.Now()
 		report, err := a.CheckStore(ctx, list[i])
 		results[i] = StoreCheck{report, err, time.Since(start)}
-		return nil // RunJobs would repeat a failed test, and so hide the fault or wait twice
+		return nil // parallel.RunJobs would repeat a failed test, and so hide the fault or wait twice
 	}, func(i int, _ error) error {
 		byID[list[i].ID] = results[i]
 		return nil
