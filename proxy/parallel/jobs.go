@@ -34,17 +34,17 @@ type Job struct {
 	Size  int64 // of the data
 	Alone bool  // the job may need all memory of the command
 
-	names []string // of the image and of its objects
+	Names []string // such as of the image and of its objects; jobs with a common name never overlap
 }
 
 // NewJob returns a job for the data of an image.
 func NewJob(m image.Image) Job {
-	j := Job{Alone: m.Size == nil, names: []string{m.ID}}
+	j := Job{Alone: m.Size == nil, Names: []string{m.ID}}
 	if m.Size != nil {
 		j.Size = *m.Size
 	}
 	for _, l := range m.Locations { // all URLs that may lead to one object have the same key
-		j.names = append(j.names, image.ParseObject(l.URL).Key)
+		j.Names = append(j.Names, image.ParseObject(l.URL).Key)
 	}
 	return j
 }
@@ -105,7 +105,7 @@ func (r *jobRun) startAll(ctx context.Context, jobs []Job, started chan<- *start
 	defer close(started)
 	last := map[string]*startedJob{}
 	for i, job := range jobs {
-		for _, name := range job.names {
+		for _, name := range job.Names {
 			//mutate:replace TestJobsWithCommonObjectNeverOverlap before != nil => before != nil && false
 			if before := last[name]; before != nil {
 				<-before.done
@@ -119,7 +119,7 @@ func (r *jobRun) startAll(ctx context.Context, jobs []Job, started chan<- *start
 			return
 		}
 		j := &startedJob{index: i, done: make(chan struct{})}
-		for _, name := range job.names {
+		for _, name := range job.Names {
 			last[name] = j
 		}
 		r.running.Go(func() {

@@ -125,8 +125,8 @@ func (a *Admin) checkEach(ctx context.Context, c config.Config, list []origin.St
 	for i, st := range list { // a test would count the test object of another store in its place as unfinished
 		if oc := configs[st.ID]; oc.Driver != nil {
 			place := oc.Place()
-			if jobs[i].names = place.Folders; place.Container != "" {
-				jobs[i].names = []string{place.Server + " " + place.Container}
+			if jobs[i].Names = place.Folders; place.Container != "" {
+				jobs[i].Names = []string{place.Server + " " + place.Container}
 			}
 		}
 	}
@@ -135,7 +135,7 @@ func (a *Admin) checkEach(ctx context.Context, c config.Config, list []origin.St
 		start := time.Now()
 		report, err := a.CheckStore(ctx, list[i])
 		results[i] = StoreCheck{report, err, time.Since(start)}
-		return nil // parallel.RunJobs would repeat a failed test, and so hide the fault or wait twice
+		return nil // RunJobs would repeat a failed test, and so hide the fault or wait twice
 	}, func(i int, _ error) error {
 		byID[list[i].ID] = results[i]
 		return nil
