@@ -90,12 +90,16 @@ func readClouds(name, section string) (clouds settings, file string, err error) 
 		}
 		content, err := yamlfile.Parse(text)
 		if err != nil {
-			return nil, file, fmt.Errorf("%s: %w", file, err)
+			return nil, file, fmt.Errorf("%s: %w%s", file, err, hintForLine(text))
 		}
 		if content == nil {
 			return nil, file, nil
 		}
-		all, _ := asWritten(content, 0).(map[string]any)
+		written := asWritten(content, 0)
+		all, _ := written.(map[string]any)
+		if err := cmp.Or(checkSection("the file", written), checkSection(section, all[section])); err != nil {
+			return nil, file, fmt.Errorf("%s: %w", file, err)
+		}
 		return settings(all).section(section), file, nil
 	}
 	return nil, "", nil
@@ -104,9 +108,10 @@ func readClouds(name, section string) (clouds settings, file string, err error) 
 // readCloud returns a cloud of clouds.yaml, with its secrets in secure.yaml and the values of its provider.
 func readCloud(name string, warn warner) (settings, error) {
 	all, file, err1 := readClouds("clouds", "clouds")
-	secure, _, err2 := readClouds("secure", "clouds")
-	public, _, err3 := readClouds("clouds-public", "public-clouds")
-	switch err := errors.Join(err1, err2, err3); {
+	secure, secureFile, err2 := readClouds("secure", "clouds")
+	public, publicFile, err3 := readClouds("clouds-public", "public-clouds")
+	err4, err5 := checkCloud(file, "clouds."+name, all[name]), checkCloud(secureFile, "clouds."+name, secure[name])
+	switch err := errors.Join(err1, err2, err3, err4, err5); {
 	case err != nil:
 		return nil, err
 	case all.section(name) != nil || secure.section(name) != nil:
@@ -117,6 +122,9 @@ func readCloud(name string, warn warner) (settings, error) {
 	}
 	own := all.section(name).with(secure.section(name))
 	profile := own.text("profile", "cloud")
+	if err := checkCloud(publicFile, "public-clouds."+profile, public[profile]); err != nil {
+		return nil, err
+	}
 	if profile != "" && public.section(profile) == nil {
 		warn.printf("the profile %q is ignored, because it is not in clouds-public.yaml", profile)
 	}
