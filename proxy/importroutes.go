@@ -104,7 +104,7 @@ func (r *request) parseImport(body map[string]any) (q importing.Request, err err
 		"uri": &q.URI, "glance_region": &q.Remote.Region, "glance_image_id": &q.Remote.ImageID, "glance_service_interface": &q.Remote.Interface,
 		image.CheckFileField: &q.CheckedName,
 	} {
-		if v, ok := method[field]; ok {
+		if v := method[field]; v != nil {
 			if *to, err = asString(field, v); err != nil {
 				return q, err
 			}
@@ -135,6 +135,9 @@ func (r *request) parseStores(body map[string]any, q *importing.Request) error {
 		list, ok := v.([]any)
 		if !ok {
 			return invalidValue("stores", "a list of store ids")
+		}
+		if err := image.CheckValues("stores", len(list)); err != nil {
+			return err
 		}
 		q.Stores = []string{}
 		for _, item := range list {

@@ -136,13 +136,16 @@ func (r *request) readJSON() (v any, err error) {
 	if err = checkJSON(b); err == nil {
 		err = json.Unmarshal(b, &v)
 	}
+	if errors.Is(err, image.ErrTooManyEntries) {
+		return nil, err
+	}
 	if err != nil {
 		return nil, image.Errorf(image.Invalid, "Malformed JSON in request body: %.200s.", err.Error()) // err can have long names
 	}
 	return v, nil
 }
 
-// checkJSON limits the nesting before the document is decoded, because deep nesting could exhaust the stack.
+// checkJSON limits the nesting and the lists before the document is decoded. Deep nesting could exhaust the stack.
 func checkJSON(b []byte) error {
 	d := jsontext.NewDecoder(bytes.NewReader(b))
 	for {
@@ -156,6 +159,9 @@ func checkJSON(b []byte) error {
 			return errors.New("nested too deeply")
 		case token.Kind() == '"' && strings.Contains(token.String(), "\x00"):
 			return errors.New("a string contains a NUL character")
+		}
+		if err := image.CheckEntries(d); err != nil {
+			return err
 		}
 	}
 }

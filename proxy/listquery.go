@@ -17,8 +17,9 @@ import (
 
 // Limits of one list request. Horizon sends up to 219 ids in a URL of 8 KiB. The header has room for about 850.
 const (
-	maxFilters = 100  // query parameters
-	maxValues  = 1000 // values of one "in:" filter
+	maxFilters    = 100             // query parameters
+	maxValues     = image.MaxValues // values of one "in:" filter
+	maxTagFilters = 256             // twice the default quota of an image. Each tag is a subquery
 )
 
 var sortKeys = []string{"name", "status", "container_format", "disk_format", "size", "id", "created_at", "updated_at"}
@@ -104,6 +105,9 @@ func parseBool(name, v string) (bool, error) {
 }
 
 func parseTags(q *registry.Query, all []string) error {
+	if len(all) > maxTagFilters {
+		return invalidQuery("A list has at most %d filters for tags.", maxTagFilters)
+	}
 	for _, t := range all {
 		if utf8.RuneCountInString(t) > 255 {
 			return invalidQuery("A tag has at most 255 characters.")

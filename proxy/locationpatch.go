@@ -29,6 +29,9 @@ func parseLocations(op jsonpatch.Operation) ([]locationInput, error) {
 		if !ok {
 			return nil, invalidValue("locations", "an array")
 		}
+		if err := image.CheckValues("locations", len(list)); err != nil {
+			return nil, err
+		}
 		items = list
 	}
 	all := make([]locationInput, 0, len(items))

@@ -123,6 +123,9 @@ func (r *request) preferredStores(m image.Image) ([]string, error) {
 	if len(list) == 0 {
 		return nil, nil
 	}
+	if err := image.CheckValues("prefer", len(list)); err != nil {
+		return nil, err
+	}
 	if !r.server.isMultiStore() {
 		return nil, image.Errorf(image.Invalid, "This site has only one store, so prefer is not supported.")
 	}

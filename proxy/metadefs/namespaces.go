@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"glimpse/registry"
+	"glimpse/registry/image"
 	"glimpse/registry/metadef"
 )
 
@@ -60,7 +61,7 @@ func (a api) namespaceQuery(p parameters) (registry.NamespaceQuery, error) {
 	if q.Ascending, err = p.ascending(); err != nil {
 		return q, err
 	}
-	return q, cmp.Or(p.checkVisibility(), q.Validate())
+	return q, cmp.Or(image.CheckValues("resource_types", len(q.ResourceTypes)), p.checkVisibility(), q.Validate())
 }
 
 func withLinks(n metadef.Namespace) metadef.Namespace {

@@ -6,6 +6,7 @@ import (
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"unicode/utf8"
@@ -155,7 +156,8 @@ func parse(b []byte, to any, readOnly ...string) error {
 func decode(b []byte, to any) error {
 	if err := json.Unmarshal(b, to, json.RejectUnknownMembers(true)); err != nil {
 		if e, ok := errors.AsType[*json.SemanticError](err); ok && e.JSONPointer != "" {
-			return image.Wrap(image.Invalid, err, "The value of "+string(e.JSONPointer)+" is not valid, or its name is not known.")
+			return image.Wrap(image.Invalid, err,
+				fmt.Sprintf("The value of %.300s is not valid, or its name is not known.", e.JSONPointer))
 		}
 		return image.Wrap(image.Invalid, err, "The request body is not valid.")
 	}
@@ -165,10 +167,11 @@ func decode(b []byte, to any) error {
 // maxDepth is the nesting of the deepest valid document, with some reserve.
 const maxDepth = 16
 
-// scan finds syntax errors, deep nesting, read-only members, and null, which only a default value can be.
+// scan finds syntax errors, deep nesting, long lists, read-only members, and null, which only a default value can be.
 func scan(b []byte, readOnly []string) error {
 	d := jsontext.NewDecoder(bytes.NewReader(b))
-	for {
+	// The decoder's StackPointer would copy all outer names for each null.
+	for followsDefault := false; ; {
 		token, err := d.ReadToken()
 		switch {
 		case errors.Is(err, io.EOF):
@@ -178,21 +181,22 @@ func scan(b []byte, readOnly []string) error {
 		case d.StackDepth() > maxDepth:
 			return invalid("The request body is nested too deeply.")
 		}
-		if isMemberName(d) && slices.Contains(readOnly, token.String()) {
+		if err := image.CheckEntries(d); err != nil {
+			return err
+		}
+		if d.StackDepth() == 1 && isMemberName(d) && slices.Contains(readOnly, token.String()) {
 			return image.Errorf(image.Forbidden, "Attribute '%s' is read-only.", token)
 		}
-		if token.Kind() == 'n' && d.StackPointer().LastToken() != "default" {
+		if token.Kind() == 'n' && !followsDefault {
 			return invalid("Only the default value of a property can be null.")
 		}
+		followsDefault = isMemberName(d) && token.String() == "default"
 	}
 }
 
-// isMemberName reports whether the last token is the name of a member of the outermost object.
+// isMemberName reports whether the last token is the name of a member.
 func isMemberName(d *jsontext.Decoder) bool {
-	if d.StackDepth() != 1 {
-		return false
-	}
-	kind, length := d.StackIndex(1) // counts names and values
+	kind, length := d.StackIndex(d.StackDepth()) // counts names and values
 	return kind == '{' && length%2 == 1
 }
 

@@ -143,3 +143,20 @@ func checkStable[T any](t *testing.T, text string, parse func([]byte) (T, error)
 		t.Errorf("%q becomes %s and then %s (%v)", text, first, second, err)
 	}
 }
+
+// A long name above many values must not be copied for each of them.
+func TestScanAllocatesLittleForNullBelowLongName(t *testing.T) {
+	body := []byte(`{"` + strings.Repeat("n", 10_000) + `": [` + strings.Repeat(`{"default": null},`, 1000) + `{}]}`)
+	var err error
+	if n := testing.AllocsPerRun(1, func() { err = scan(body, nil) }); err != nil || n > 3000 {
+		t.Errorf("%.0f allocations, %v", n, err)
+	}
+}
+
+func TestLongNumberIsRefused(t *testing.T) {
+	for digits, valid := range map[int]bool{300: true, 2000: false} {
+		if err := new(Integer).UnmarshalJSON([]byte("1." + strings.Repeat("0", digits))); (err == nil) != valid {
+			t.Errorf("%d digits: %v", digits, err)
+		}
+	}
+}

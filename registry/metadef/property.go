@@ -117,9 +117,13 @@ func (i Integer) MarshalJSON() ([]byte, error) { return []byte(i.n.String()), ni
 
 // UnmarshalJSON accepts a JSON number.
 func (i *Integer) UnmarshalJSON(b []byte) error {
+	errSize := errors.New("not a number of supported size")
+	if len(b) > maxIntegerBits { // the time to parse grows with the square of the digits
+		return errSize
+	}
 	f, _, err := big.ParseFloat(string(b), 10, 2*maxIntegerBits, big.ToZero)
 	if err != nil || f.IsInf() || f.MantExp(nil) > maxIntegerBits {
-		return errors.New("not a number of supported size")
+		return errSize
 	}
 	_, accuracy := f.Int(&i.n)
 	i.cut = accuracy != big.Exact
