@@ -18,6 +18,13 @@ var (
 	writableAttributes = []string{
 		"name", "visibility", "protected", "os_hidden", "owner", "container_format", "disk_format", "min_disk", "min_ram", "tags",
 	}
+	// Tools that copy an image send these values of the original. Glance ignores the first two, and the tools don't
+	// know the others. No record stores them: a claimed hash proves nothing about the data that will arrive.
+	ignoredInCreate = []string{
+		"os_hash_algo", "os_hash_value", image.VerifiedHashProperty, image.RefusedHashProperty,
+		image.UploadedSizeProperty, image.UploadedChecksumProperty, image.UploadedHashProperty,
+		image.NotConvertedProperty, image.MisnamedProperty,
+	}
 )
 
 // checkWritable returns an error if no user may set the attribute.

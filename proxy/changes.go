@@ -153,11 +153,14 @@ func (c *change) changedFields(mediaType string) (fields map[string]any, hasEffe
 	}
 	requested := len(fields)
 	maps.DeleteFunc(fields, c.hadValue)
+	for _, ignored := range append([]string{"stores"}, ignoredInCreate...) {
+		delete(fields, ignored)
+	}
 	//mutate:false cmd/glimpse.TestBothKindsOfNodeTellWhoHasChangedAnImage
 	if fields["member"] != nil { // a custom property with this name
 		fields["member"] = noValue
 	}
-	return fields, requested == 0 || len(fields) > 0
+	return fields, requested == 0 || len(fields) > 0 || c.action == "create"
 }
 
 // hadValue reports whether a request only repeats a value. Some clients send all fields with each update.

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"mime"
+	"slices"
 	"strings"
 	"uuid"
 
@@ -55,6 +56,13 @@ func (r *request) parseNewImage(body map[string]any) (image.Image, error) {
 		m.Owner = &p
 	}
 	for name, v := range body {
+		//mutate:false TestCreateIgnoresWhatDescribesTheOriginal
+		if slices.Contains(ignoredInCreate, name) {
+			if _, err := asNullableString(name, v); err != nil {
+				return m, err
+			}
+			continue
+		}
 		if err := checkWritable(name); err != nil {
 			return m, err
 		}

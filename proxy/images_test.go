@@ -46,7 +46,7 @@ func TestCreateChecksAttributes(t *testing.T) {
 		"protected is a string":   {memberToken, `{"protected": "true"}`, 400},
 		"status":                  {memberToken, `{"status": "active"}`, 403},
 		"checksum":                {memberToken, `{"checksum": "x"}`, 403},
-		"os_hash_value":           {memberToken, `{"os_hash_value": "x"}`, 403},
+		"os_hash_value":           {memberToken, `{"os_hash_value": 1}`, 400},
 		"self":                    {memberToken, `{"self": "x"}`, 403},
 		"stores":                  {memberToken, `{"stores": "x"}`, 403},
 		"deleted":                 {memberToken, `{"deleted": true}`, 403},

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"glimpse/proxy/view"
@@ -45,6 +46,9 @@ func addMember(r *request) error {
 	body, err := r.readJSONObject()
 	if err != nil {
 		return err
+	}
+	if n, err := asInteger("member", body["member"]); err == nil { // YAML makes a number of an id with only digits
+		body["member"] = strconv.FormatInt(n, 10)
 	}
 	project, err := asString("member", body["member"])
 	if err != nil {

@@ -181,7 +181,7 @@ func TestInvalidMemberRequestsAreRefused(t *testing.T) {
 		{memberToken, "POST", "", "{}", 400},
 		{memberToken, "POST", "", `{"member": ""}`, 400},
 		{memberToken, "POST", "", `{"member": null}`, 400},
-		{memberToken, "POST", "", `{"member": 1}`, 400},
+		{memberToken, "POST", "", `{"member": 12345678901234567890123456789012}`, 400}, // its digits would be lost,
 		{memberToken, "POST", "", `{"member": "a", "member": "b"}`, 400},
 		{memberToken, "POST", "", `{"member": "` + strings.Repeat("m", 256) + `"}`, 400},
 		{memberToken, "POST", "", `{"member": "` + strings.Repeat("m", 1<<20) + `"}`, 413},

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"regexp"
 	"runtime/debug"
+	"slices"
 	"time"
 	"uuid"
 
@@ -163,27 +164,51 @@ func cancelOnDisconnect(fn handlerFunc) handlerFunc {
 	}
 }
 
-// rejectBody returns an error for requests with a body.
+// ignoringBody has the routes on which Glance ignores each body. Tools such as Ansible's uri can send one with a GET.
+var ignoringBody = []string{
+	"GET /v2/images", "GET /v2/tasks", "GET /v2/metadefs/namespaces",
+	"GET /v2/metadefs/namespaces/{namespace}/objects", "GET /v2/metadefs/namespaces/{namespace}/tags",
+	"GET /v2/metadefs/namespaces/{namespace}/properties/{name}",
+}
+
+// rejectBody returns an error for requests with a body, except on the routes in ignoringBody. As in Glance, each GET
+// may have a chunked body.
 func rejectBody(fn handlerFunc) handlerFunc {
 	return func(r *request) error {
-		if hasBody(r.http) {
+		has := hasBody
+		if r.http.IsGet() {
+			has = hasBodyBesidesSmallChunks
+		}
+		if has(r.http) && !slices.Contains(ignoringBody, r.route) {
 			return image.Errorf(image.Invalid, "A body is not expected with this request.")
 		}
 		return fn(r)
 	}
 }
 
-// hasBody removes an empty chunked body, which some proxies add to each request. It waits for the size of the first
-// chunk, at most until the deadline of HeaderReceived, and consumes no data.
+// hasBody removes an empty chunked body, which some proxies add to each request. It consumes no data.
 func hasBody(http *fasthttp.RequestCtx) bool {
+	return hasBodyAfter(http, func(body io.Reader) (int, error) { return body.Read(nil) })
+}
+
+// hasBodyBesidesSmallChunks is hasBody, but also removes a chunked body of up to smallBody bytes.
+func hasBodyBesidesSmallChunks(http *fasthttp.RequestCtx) bool {
+	return hasBodyAfter(http, func(body io.Reader) (int, error) {
+		n, err := io.CopyN(io.Discard, body, smallBody+1)
+		return int(n), err
+	})
+}
+
+// hasBodyAfter removes a chunked body if read reaches its end, at most at the deadline of HeaderReceived.
+func hasBodyAfter(http *fasthttp.RequestCtx, read func(io.Reader) (int, error)) bool {
 	if stream := http.RequestBodyStream(); stream != nil && http.Request.Header.ContentLength() == -1 {
 		var header fasthttp.RequestHeader
 		http.Request.Header.CopyTo(&header)
-		_, err := stream.Read(nil)
+		_, err := read(stream)
 		// fasthttp adds trailers to the header. A proxy that removes a client's X-Roles may overlook trailers.
 		//mutate:delete TestTrailersOfEmptyBodyAreNoHeaders
 		header.CopyTo(&http.Request.Header)
-		if err == io.EOF { // not errors.Is: a cut body is not empty
+		if err == io.EOF { // not errors.Is: a cut body has no end
 			http.Request.ResetBody()
 			http.Request.Header.SetContentLength(0)
 		}

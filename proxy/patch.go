@@ -104,6 +104,12 @@ func (r *request) applyPatch(m *image.Image, patch *imagePatch) error {
 // applyOperation applies one operation.
 func (r *request) applyOperation(m *image.Image, op jsonpatch.Operation, patch *imagePatch, index int) error {
 	name := op.Path[0]
+	if name == "stores" { // clients take it for a custom property and send it back. In Glance, that moves no data
+		if _, err := asString(name, op.Value); err != nil && op.Kind != jsonpatch.Remove {
+			return err
+		}
+		return r.authorize("modify_image", *m)
+	}
 	if err := checkWritable(name); err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ func (s *Server) newRouter() *router.Router {
 	})
 	add, get := s.routeAdders(r)
 
-	add("GET", "/v2/images", withTimeout(cancelOnDisconnect(listImages))) // accepts a body, as in Glance
+	get("/v2/images", listImages)
 	add("POST", "/v2/images", withTimeout(createImage))
 	get("/v2/images/{id}", getImage)
 	add("PATCH", "/v2/images/{id}", withTimeout(patchImage))

@@ -43,7 +43,7 @@ func (r *request) discardUnreadBody() {
 func (s *Server) closeAfterResponse(http *fasthttp.RequestCtx) {
 	resp := &http.Response
 	if resp.IsBodyStream() {
-		return // only requests without a body have such large responses
+		return // fasthttp discards a small body after such a large response, and else closes the connection
 	}
 	text := bytes.NewReader(bytes.Clone(resp.Body()))
 	resp.SetConnectionClose()

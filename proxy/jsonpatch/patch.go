@@ -3,7 +3,6 @@ package jsonpatch
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -80,17 +79,13 @@ func parseV21(m map[string]any) (Operation, error) {
 // parseV20 parses {"add": "/x", "value": 1}: the kind of the operation is a key.
 func parseV20(m map[string]any) (Operation, error) {
 	var found []string
-	for k := range m {
-		if k != "value" {
-			found = append(found, k)
+	for _, kind := range []Kind{Add, Remove, Replace} {
+		if _, ok := m[string(kind)]; ok {
+			found = append(found, string(kind))
 		}
 	}
-	slices.Sort(found)
 	if len(found) != 1 {
 		return Operation{}, errors.New("Operation objects must contain exactly one member named \"add\", \"remove\", or \"replace\".")
-	}
-	if err := checkKind(found[0]); err != nil {
-		return Operation{}, err
 	}
 	path, ok := m[found[0]].(string)
 	if !ok {
@@ -142,9 +137,9 @@ func parsePointer(p string) ([]string, error) {
 	if !strings.HasPrefix(p, "/") {
 		return bad("does not start with \"/\".")
 	}
-	parts := strings.Split(p[1:], "/")
+	parts := strings.Split(strings.TrimPrefix(p[1:], "/"), "/") // as in Glance, "//a" means "/a"
 	for i, part := range parts {
-		if part == "" {
+		if part == "" && p != "/" { // "/" is the property with the empty name
 			return bad("contains an empty component, \"//\" or a \"/\" at its end.")
 		}
 		un, ok := unescapeComponent(part)

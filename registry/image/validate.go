@@ -97,9 +97,6 @@ func checkTexts(m Image) error {
 		err = cmp.Or(err, checkText("tag", t, maxTag))
 	}
 	for k, v := range m.Properties {
-		if k == "" {
-			return Errorf(Invalid, "A property must have a name.")
-		}
 		err = cmp.Or(err, checkText("property name", k, maxPropKey), checkText("property value", v, math.MaxUint16))
 	}
 	return err
