@@ -96,8 +96,9 @@ func TestFilesAreVerifiedBesidePropertyProtections(t *testing.T) {
 			t.Errorf("with %s, a member sees %v", fields, m)
 		}
 	}
-	for _, name := range []string{"glimpse_expected_hash2", image.VerifiedHashProperty} {
-		n.checkCode(name, n.postImage(memberToken, `{"`+name+`": "`+hash+`"}`), 403)
+	n.checkCode("a similar name", n.postImage(memberToken, `{"glimpse_expected_hash2": "`+hash+`"}`), 403)
+	if p := n.loadRecord(n.newImage(memberToken, `, "os_glance_verified_hash": "`+hash+`"`)).Properties; len(p) > 0 {
+		t.Errorf("a member has set %v", p)
 	}
 }
 

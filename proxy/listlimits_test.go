@@ -25,8 +25,14 @@ func TestEachListInRequestHasLimit(t *testing.T) {
 		{"POST", `/v2/images/none/members {"a": [LIST]}`, `[]`, image.MaxEntries, 400, 413},
 		{"PATCH", one + ` [{"op": "add", "path": "/tags", "value": [LIST]}]`, `"t"`, image.MaxEntries, 200, 413},
 		{"PATCH", one + ` [LIST]`, `{"op": "add", "path": "/a", "value": "#"}`, jsonpatch.MaxOperations, 200, 400},
-		{"PATCH", one + ` [{"op": "replace", "path": "/locations", "value": [LIST]}]`, `{"url": "u#", "metadata": {}}`, image.MaxValues, 403, 400},
-		{"POST", one + `/import {"method": {"name": "copy-image"}, "stores": [LIST]}`, `"s#"`, image.MaxValues, 409, 400},
+		{
+			"PATCH", one + ` [{"op": "replace", "path": "/locations", "value": [LIST]}]`,
+			`{"url": "u#", "metadata": {}}`, image.MaxValues, 403, 400,
+		},
+		{
+			"POST", one + `/import {"method": {"name": "copy-image"}, "stores": [LIST]}`,
+			`"s#"`, image.MaxValues, 409, 400,
+		},
 		{"POST", namespaces + `/none/tags {"tags": [LIST]}`, `{"name": "t#"}`, image.MaxEntries, 404, 413},
 		{"POST", namespaces + `/none/objects {"name": "o", "required": [LIST]}`, `"r#"`, image.MaxEntries, 404, 413},
 		{"GET", namespaces + "?resource_types=LIST", "r#", image.MaxValues, 200, 400},

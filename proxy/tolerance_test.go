@@ -43,7 +43,8 @@ func TestCreateIgnoresWhatDescribesTheOriginal(t *testing.T) {
 	id = create(fmt.Sprintf(`, %q: %q`, image.ExpectedHashProperty, sha256Text(secret)))
 	n.checkCode("the expected hash still counts", n.upload(memberToken, id, own), 400)
 	n.checkCode("null", n.postImage(memberToken, `{"os_hash_algo": null, "os_hash_value": null}`), 201)
-	n.checkCode("patch", n.patch(memberToken, id, `[{"op": "add", "path": "/os_glance_verified_hash", "value": "x"}]`), 403)
+	n.checkCode("patch", n.patch(memberToken, id,
+		`[{"op": "add", "path": "/os_glance_verified_hash", "value": "x"}]`), 403)
 }
 
 func TestPatchOfStoresChangesNothing(t *testing.T) {
@@ -51,7 +52,8 @@ func TestPatchOfStoresChangesNothing(t *testing.T) {
 	id := n.newActiveImage(memberToken, `, "visibility": "community"`, []byte("data"))
 	for _, op := range []string{"add", "replace", "remove"} {
 		stores := fmt.Sprintf(`{"op": %q, "path": "/stores", "value": "other"}`, op)
-		n.checkCode(op, n.patch(memberToken, id, fmt.Sprintf(`[%s, {"op": "add", "path": "/name", "value": %q}]`, stores, op)), 200)
+		n.checkCode(op, n.patch(memberToken, id,
+			fmt.Sprintf(`[%s, {"op": "add", "path": "/name", "value": %q}]`, stores, op)), 200)
 		if m := n.loadRecord(id); *m.Name != op || len(m.Properties) > 0 || n.showImage(id)["stores"] != "main" {
 			t.Errorf("%s: %+v", op, m)
 		}
@@ -66,7 +68,8 @@ func TestUnusualRequestsWorkAsInGlance(t *testing.T) {
 	if got := n.showImage(id)[""]; got != "red" {
 		t.Errorf("the property without a name is %v", got)
 	}
-	n.checkCode("paths", n.patch(memberToken, id, `[{"op": "remove", "path": "/"}, {"op": "add", "path": "//a", "value": "1"}]`), 200)
+	n.checkCode("paths", n.patch(memberToken, id,
+		`[{"op": "remove", "path": "/"}, {"op": "add", "path": "//a", "value": "1"}]`), 200)
 	n.checkCode("a further member", n.request(memberToken, "PATCH", path, `[{"add": "/b", "value": "2", "note": "x"}]`,
 		"Content-Type", "application/openstack-images-v2.0-json-patch"), 200)
 	if got := fmt.Sprint(n.loadRecord(id).Properties); got != "map[a:1 b:2]" {

@@ -6,7 +6,7 @@ import "encoding/json/jsontext"
 const (
 	// MaxEntries limits each array and each object of a JSON body.
 	MaxEntries = 10_000
-	// MaxValues limits the lists whose entries cost more than their parsing: stores, locations, and the values of a filter.
+	// MaxValues limits the lists with costly entries: stores, locations, and the values of a filter.
 	MaxValues = 1000
 )
 
@@ -15,7 +15,8 @@ var ErrTooManyEntries = Errorf(TooLarge, "An array or an object in the body has 
 
 // CheckEntries checks the array or the object that d is reading. Call it after each token.
 func CheckEntries(d *jsontext.Decoder) error {
-	for depth := max(d.StackDepth()-1, 0); depth <= d.StackDepth(); depth++ { // a token can begin an entry of the outer one
+	// A token that opens an array or an object is an entry of the outer one.
+	for depth := max(d.StackDepth()-1, 0); depth <= d.StackDepth(); depth++ {
 		kind, n := d.StackIndex(depth)
 		if kind == '{' { // n counts names and values
 			n /= 2

@@ -34,7 +34,8 @@ func hintForLine(text []byte) string {
 	if at == nil {
 		return ""
 	}
-	return fmt.Sprintf(". In line %d, %s", 1+bytes.Count(text[:at[2]], []byte("\n")), hintForKey(string(text[at[2]:at[3]])))
+	line := 1 + bytes.Count(text[:at[2]], []byte("\n"))
+	return fmt.Sprintf(". In line %d, %s", line, hintForKey(string(text[at[2]:at[3]])))
 }
 
 // checkSection returns an error unless v is a section or empty.
@@ -70,7 +71,7 @@ func checkCloudValues(path string, v any) error {
 		checkEntries(path, cloud), checkEntries(path+".auth", auth))
 	for _, key := range authKeys {
 		if _, isText := auth[key].(string); !isText && auth[key] != nil && key != "auth_methods" {
-			err = cmp.Or(err, fmt.Errorf("%s.auth.%s must be a text. Write its value in quotes, on the same line", path, key))
+			err = cmp.Or(err, fmt.Errorf("%s.auth.%s must be a text. Write its value in quotes", path, key))
 		}
 	}
 	regions, _ := cloud["regions"].([]any)
