@@ -37,7 +37,7 @@ func (r hookedRegistry) CompleteImport(
 
 // startHooked starts a node that notices a lost lease only at a step of its import.
 func (s *site) startHooked(before func(step string) error) *testNode {
-	s.configure = func(c *Config) { c.LeaseRenew, c.OwnTasks = time.Hour, true }
+	s.configure = func(c *Config) { c.LeaseRenew, c.OwnTasks, c.MaxParallel = time.Hour, true, 4 }
 	defer func() { s.configure = nil }()
 	return s.startWith("cut", hookedRegistry{s.reg, before}, func(b backends.Store) backends.Store { return b })
 }
