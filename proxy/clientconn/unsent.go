@@ -2,8 +2,8 @@ package clientconn
 
 import "math/bits"
 
-// The kernel buffers up to 4 MiB for each slow client, and a memory limit of the process includes these buffers. So only
-// the first writers get large buffers, which bridge the waits for a disk or a processor.
+// The kernel buffers up to 4 MiB for each slow client, and a memory limit of the process includes these buffers. So
+// only the first writers get large buffers, which bridge the waits for a disk or a processor.
 const (
 	firstUnsent = 16 << 20
 	minUnsent   = 256 << 10

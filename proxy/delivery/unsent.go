@@ -10,8 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// LimitUnsent makes writes to a connection of a Tracker wait while its socket has this many bytes that it can't send yet.
-// Bytes on their way to the client don't count, so the limit does not slow a far client. A lower limit of the machine stays.
+// LimitUnsent makes writes to a connection of a Tracker wait while its socket has this many unsent bytes.
+// Bytes on their way to the client don't count, so the limit does not slow a far client. A lower limit of the machine
+// stays.
 func LimitUnsent(c net.Conn, bytes int) {
 	tracked, ok := BelowTLS(c).(*conn)
 	if !ok {

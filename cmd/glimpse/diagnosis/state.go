@@ -46,7 +46,8 @@ func (h Health) outageProblem() Problem {
 	if h.RefusesLogin {
 		return Problem{
 			Kind: RegistryUnavailable, Subject: "login",
-			Cause: "login refused by the database since " + h.RegistryOutage.UTC().Format(time.RFC3339) + "; known images are served for registry.outage_grace",
+			Cause: "login refused by the database since " + h.RegistryOutage.UTC().Format(time.RFC3339) +
+				"; known images are served for registry.outage_grace",
 			Remedy: "correct the user and the password in registry.url, or repair the account in the database; " +
 				"then reload the node",
 		}
