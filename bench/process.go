@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"net/http"
@@ -61,7 +62,11 @@ func processTree(pid int) ([]int, error) {
 		if err != nil {
 			return nil, err
 		}
-		pids = append(pids, n)
+		// This process of nginx serves no client, and ends a minute after the start, which can be during a measurement.
+		title, err := os.ReadFile("/proc/" + f + "/cmdline")
+		if err == nil && !bytes.Contains(title, []byte("cache loader")) {
+			pids = append(pids, n)
+		}
 	}
 	return pids, nil
 }
