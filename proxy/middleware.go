@@ -208,7 +208,7 @@ func hasBodyAfter(http *fasthttp.RequestCtx, read func(io.Reader) (int, error)) 
 		// fasthttp adds trailers to the header. A proxy that removes a client's X-Roles may overlook trailers.
 		//mutate:delete TestTrailersOfEmptyBodyAreNoHeaders
 		header.CopyTo(&http.Request.Header)
-		if err == io.EOF { // not errors.Is: a cut body has no end
+		if err == io.EOF { //nolint:errorlint // a cut body has no end
 			http.Request.ResetBody()
 			http.Request.Header.SetContentLength(0)
 		}
