@@ -66,7 +66,20 @@ func (c *pushCmd) Validate(k *kong.Context) error {
 	case c.Property[image.ExpectedHashProperty] != "" && c.Checksum+c.Checksums != "":
 		return errors.New("the property " + image.ExpectedHashProperty + " can't be combined with --checksum or --checksums")
 	}
-	return c.readGivenFlags(k)
+	return cmp.Or(c.checkProperties(), c.readGivenFlags(k))
+}
+
+// checkProperties refuses the mistakes that a service accepts.
+func (c *pushCmd) checkProperties() error {
+	if _, ok := c.Property[""]; ok { // an unset variable in a script
+		return errors.New("a --property has no name")
+	}
+	for _, name := range []string{"os_hash_algo", "os_hash_value", image.VerifiedHashProperty} {
+		if _, ok := c.Property[name]; ok {
+			return errors.New("the service sets the property " + name + " itself; to verify the file, use --checksum")
+		}
+	}
+	return nil
 }
 
 // readGivenFlags distinguishes the flags in the command line from defaults.

@@ -77,3 +77,12 @@ func TestNameMeansCurrentFileAfterHideOthers(t *testing.T) {
 		t.Error("a plain push has hidden an image")
 	}
 }
+
+// A service accepts these properties, so the user would believe in a comparison, or miss an unset variable.
+func TestPushRefusesPropertiesWithoutEffect(t *testing.T) {
+	s := startTestNode(t)
+	for _, name := range []string{"os_hash_algo", "os_hash_value", "os_glance_verified_hash"} {
+		s.user("push main.go -p "+name+"=abc", 2, name, "--checksum")
+	}
+	s.user("push main.go -p =debian", 2, "no name")
+}
