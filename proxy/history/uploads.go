@@ -27,10 +27,16 @@ func (l *Log) LastUploads() (all []Transfer) {
 	return all
 }
 
-// KnowsDownloads reports whether the node has sent image data to a client, also before its last start.
-func (l *Log) KnowsDownloads() bool {
+// KnowsImages reports whether the node has sent image data to a client, or has received some in the last week, also
+// before its last start.
+func (l *Log) KnowsImages() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	for _, p := range l.summary.Periods {
+		if p.Received > 0 {
+			return true
+		}
+	}
 	return len(l.summary.LastDownloads) > 0
 }
 

@@ -3,6 +3,10 @@ package history
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"glimpse/cachestore/vfs/memfs"
 )
 
 func TestLastUploadsHaveOnlyWholeUploadsWithTheirNames(t *testing.T) {
@@ -27,5 +31,21 @@ func TestLastUploadsHaveOnlyWholeUploadsWithTheirNames(t *testing.T) {
 	}
 	if got := l.LastFailures(5); len(got) != 1 || got[0].ImageName != "broken" {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestImagesAreKnownAfterRestart(t *testing.T) {
+	for kind, want := range map[string]bool{Upload: true, Download: true, Record: false} {
+		synctest.Test(t, func(t *testing.T) {
+			fs := memfs.New(1 << 30)
+			l := start(t, fs, "/h", defaults)
+			l.add(Transfer{Kind: kind, Image: "a"}, time.Second, Result{Outcome: Complete})
+			l.stop()
+			l = start(t, fs, "/h", defaults)
+			synctest.Wait()
+			if l.KnowsImages() != want {
+				t.Errorf("after a transfer of the kind %s: want %v", kind, want)
+			}
+		})
 	}
 }

@@ -147,7 +147,7 @@ func (s statusSource) report() status.NodeReport {
 	}
 	r.TransfersFail, r.Failures, r.Stores = state.TransfersFail, n.activity.History.LastFailures(status.MaxFailures), n.describeStores()
 	r.Uploads, r.APIURL = n.activity.History.LastUploads(), n.apiURL()
-	if !n.activity.History.KnowsDownloads() {
+	if !n.activity.History.KnowsImages() {
 		r.FirstCommands = firstCommands(n.config, r.APIURL)
 	}
 	r.Events = n.activity.History.LastEvents(status.MaxEvents)
