@@ -25,6 +25,11 @@ const (
 	seriesWait = time.Second
 	// maxSeriesBatch limits the waiting deletions. Further requests delete their data themselves, which slows the client.
 	maxSeriesBatch = 500
+	// Up to maxSmallBatch deletions search only for their own objects. They run at once, so they share these searches,
+	// and a scan that sends all URLs to the node would cost more.
+	maxSmallBatch = 8
+	// seriesStopTime limits the time for which the waiting deletions delay the stop of a node.
+	seriesStopTime = 10 * time.Second
 )
 
 // deletionSeries has the deleted images whose data waits for the next scan.
@@ -81,29 +86,38 @@ func (s *Service) canDeleteLater(ctx context.Context, m image.Image, l image.Loc
 	return err == nil && near
 }
 
-// RunDeletionSeries deletes the data that the requests of a series leave behind, until ctx ends. The reaper deletes the
-// rest. Without this call, each request deletes its own data.
+// RunDeletionSeries deletes the data that the requests of a series leave behind. After the end of ctx, it still deletes
+// the waiting data, because no node may run again. The reaper deletes what is left after seriesStopTime or a crash.
+// Without this call, each request deletes its own data.
 func (s *Service) RunDeletionSeries(ctx context.Context, table LocationTable) {
 	s.series.table.Store(&table)
-	defer s.series.table.Store(nil)
-	for {
+	working, release := pause.Outlive(ctx, seriesStopTime)
+	defer release()
+	for isLast := false; !isLast; {
 		var batch []image.Image
 		select {
 		case m := <-s.series.waiting:
 			batch = append(batch, m)
 		case <-ctx.Done():
-			return
 		}
-		if pause.For(ctx, seriesWait) != nil {
-			return
+		if isLast = pause.For(ctx, seriesWait) != nil; isLast {
+			s.series.table.Store(nil)
 		}
 		for range len(s.series.waiting) {
 			batch = append(batch, <-s.series.waiting)
 		}
-		recorded := registry.WithDeletionsBefore(ctx, time.Now())
-		_ = parallel.RunJobs(recorded, parallel.Deletions(len(batch)), func(ctx context.Context, i int) error {
-			s.DeleteRemoved(ctx, batch[i], batch[i].Locations)
-			return nil
-		}, func(int, error) error { return nil }) // fails only at the end of ctx
+		s.deleteBatch(working, batch)
 	}
+}
+
+func (s *Service) deleteBatch(ctx context.Context, batch []image.Image) {
+	if len(batch) > maxSmallBatch {
+		ctx = registry.WithDeletionsBefore(ctx, time.Now())
+	}
+	_ = parallel.RunJobs(ctx, parallel.Deletions(len(batch)), func(ctx context.Context, i int) error {
+		ctx, cancel := context.WithTimeout(ctx, cleanupTime)
+		defer cancel()
+		s.deleteAllData(ctx, batch[i], batch[i].Locations)
+		return nil
+	}, func(int, error) error { return nil }) // fails only at the end of ctx
 }

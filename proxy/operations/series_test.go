@@ -90,12 +90,13 @@ func TestSeriesOfDeletionsSharesOneScan(t *testing.T) {
 // The second batch must not trust the scan of the first one.
 func TestSeriesKeepsObjectThatAnotherImageUses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newSeriesBench(t, loneDeletions+4, manyLocations, nil)
-		user, shared, unused := b.images[0], b.images[1], b.images[2]
-		b.deleteAll(b.images[3:])
+		const batch = maxSmallBatch + 1
+		b := newSeriesBench(t, 1+loneDeletions+2*batch, manyLocations, nil)
+		user, shared := b.images[0], b.images[1]
+		b.deleteAll(b.images[1+batch:])
 		time.Sleep(2 * seriesWait)
-		b.deleteAll([]image.Image{shared, unused})
-		if b.store.Len() != 3 {
+		b.deleteAll(b.images[1 : 1+batch])
+		if b.store.Len() != 1+batch {
 			t.Fatalf("%d objects before the second batch", b.store.Len())
 		}
 		b.exec("UPDATE image_locations SET value = ? WHERE image_id = ?", shared.Locations[0].URL.Reveal(), user.ID)
@@ -107,11 +108,71 @@ func TestSeriesKeepsObjectThatAnotherImageUses(t *testing.T) {
 	})
 }
 
-func TestReaperDeletesSeriesOfStoppedNode(t *testing.T) {
+// fullScanWitness counts the decisions that need a scan with all URLs.
+type fullScanWitness struct {
+	registry.Registry
+	decisions atomic.Int64
+}
+
+func (w *fullScanWitness) ReapUpload(ctx context.Context, token string) (registry.Disposal, error) {
+	if !registry.DeletionsBefore(ctx).IsZero() {
+		w.decisions.Add(1)
+	}
+	return w.Registry.ReapUpload(ctx, token)
+}
+
+func TestSlowSeriesSearchesOnlyForItsOwnObjects(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		witness := &fullScanWitness{}
+		b := newSeriesBench(t, loneDeletions+1, manyLocations, func(s *settings) {
+			witness.Registry, s.Registry = s.Registry, witness
+		})
+		b.deleteAll(b.images)
+		time.Sleep(2 * seriesWait)
+		if n := witness.decisions.Load(); n != 0 || b.store.Len() != 0 {
+			t.Errorf("%d decisions after a full scan, %d objects are left", n, b.store.Len())
+		}
+	})
+}
+
+// hangingDeletes never answers a deletion once hangs is set.
+type hangingDeletes struct {
+	*mem.Store
+	hangs *atomic.Bool
+}
+
+func (s hangingDeletes) Delete(ctx context.Context, at backends.Locator) error {
+	if s.hangs.Load() {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	return s.Store.Delete(ctx, at)
+}
+
+func TestStoppingNodeFinishesItsSeriesInLimitedTime(t *testing.T) {
+	const waiting = 2 * maxSmallBatch
+	for storeHangs, left := range map[bool]int{false: 0, true: waiting} {
+		synctest.Test(t, func(t *testing.T) {
+			var hangs atomic.Bool
+			b := newSeriesBench(t, loneDeletions+waiting, manyLocations, func(s *settings) {
+				s.Stores[0].Backend = hangingDeletes{s.Stores[0].Backend.(*mem.Store), &hangs}
+			})
+			b.deleteAll(b.images)
+			hangs.Store(storeHangs)
+			began := time.Now()
+			if b.stop(); b.store.Len() != left || time.Since(began) > seriesStopTime+time.Second {
+				t.Errorf("the store hangs: %t; %d objects after %v", storeHangs, b.store.Len(), time.Since(began))
+			}
+		})
+	}
+}
+
+// The reaper runs before the batch is due, as if the node had crashed.
+func TestReaperDeletesSeriesOfFailedNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newSeriesBench(t, loneDeletions+1, manyLocations, nil)
 		b.deleteAll(append(b.images, b.foreign([]byte("of a Glance"), nil)))
-		if b.stop(); b.store.Len() != 2 {
+		if b.store.Len() != 2 {
 			t.Fatalf("%d objects wait", b.store.Len())
 		}
 		reaper := registry.Reaper{Uploads: b.reg, Deleter: b.Service, Access: b.origin.Reach(), Log: b.cfg.Log}
