@@ -96,3 +96,54 @@ func TestOneOfManySlowClientsHoldsFewUnsentBytes(t *testing.T) {
 		})
 	}
 }
+
+func TestFinishedResponsesCountUntilTheirClientsRead(t *testing.T) {
+	const clients = 8
+	tracker, all := delivery.New(delivery.Config{MaxPause: time.Hour, MaxKept: clients}), NewBodies(PauseLimits{})
+	defer all.Close()
+	plain, err := net.Listen("tcp", "127.0.0.1:0")
+	testkit.Must(t, err)
+	ln := tracker.Track(plain, false)
+	defer ln.Close()
+	connect := func() (server, client net.Conn) {
+		client, err := net.Dial("tcp", ln.Addr().String())
+		testkit.Must(t, err)
+		server, err = ln.Accept()
+		testkit.Must(t, err)
+		t.Cleanup(func() { client.Close(); delivery.Abort(server) })
+		return server, client
+	}
+	probe, _ := connect()
+	limitOfNext := func() (limit int) {
+		all.NewWriter(probe, "p", nil, nil).Stop()
+		delivery.Control(probe.(syscall.Conn), func(fd int) {
+			limit, _ = unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT)
+		})
+		return limit
+	}
+	alone := limitOfNext() // the machine can have a lower limit
+
+	var stalled []net.Conn
+	for range clients {
+		server, client := connect()
+		w := all.NewWriter(server, "p", nil, nil)
+		w.Sent.Store(2 * minUnsent) // a machine with small buffers takes less
+		for TCPInfo(server).Notsent_bytes == 0 || TCPInfo(server).Snd_wnd > 0 {
+			testkit.Must(t, server.SetWriteDeadline(time.Now().Add(10*time.Millisecond)))
+			_, _ = server.Write(make([]byte, minUnsent))
+		}
+		w.Stop()
+		stalled = append(stalled, client)
+	}
+	if beside := limitOfNext(); beside != min(alone, unsentLimit(clients)) {
+		t.Errorf("the limit is %d alone, and %d beside %d full sockets", alone, beside, clients)
+	}
+	buf := make([]byte, 1<<20)
+	testkit.WaitUntil(t, "empty sockets no longer count", func() bool {
+		for _, client := range stalled {
+			testkit.Must(t, client.SetReadDeadline(time.Now().Add(time.Millisecond)))
+			_, _ = client.Read(buf)
+		}
+		return limitOfNext() == alone
+	})
+}

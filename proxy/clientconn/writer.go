@@ -51,13 +51,16 @@ func (t *Bodies) NewWriter(conn net.Conn, project string, m *meter.Meter, p *Pac
 	w := &Writer{conn: conn, batch: delivery.NewBatch(conn), pipes: &t.pipes, pacer: p}
 	w.progress = t.NewProgress(project, m, w.interrupt)
 	w.tcp, _ = conn.(tcpConn)
-	delivery.LimitUnsent(conn, unsentLimit(t.writers.Add(1)-1))
+	delivery.LimitUnsent(conn, unsentLimit(t.writers.Add(1)-1+int64(delivery.Backlog(conn))))
 	return w
 }
 
 // Stop releases the resources. The owner calls it once, after the last write.
 func (w *Writer) Stop() {
 	w.progress.Stop()
+	if w.Sent.Load() > minUnsent {
+		delivery.NoteBacklog(w.conn)
+	}
 	w.progress.bodies.writers.Add(-1)
 }
 

@@ -44,6 +44,7 @@ type Tracker struct {
 
 	mu        sync.Mutex
 	flows     map[*flow]struct{}
+	backlog   map[*flow]struct{} // see Backlog
 	kept      int
 	unlimited bool
 	resets    int
@@ -52,6 +53,7 @@ type Tracker struct {
 // New returns a Tracker.
 func New(c Config) *Tracker {
 	t := &Tracker{config: c, empty: make(chan struct{}, 1), flows: map[*flow]struct{}{}}
+	t.backlog = map[*flow]struct{}{}
 	t.ctx, t.cut = context.WithCancel(context.Background())
 	return t
 }

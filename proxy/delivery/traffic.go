@@ -40,6 +40,7 @@ func (f *flow) moveTo(fd int) {
 		f.tracker.mu.Lock()
 		defer f.tracker.mu.Unlock()
 		delete(f.tracker.flows, f)
+		delete(f.tracker.backlog, f)
 	}
 }
 
