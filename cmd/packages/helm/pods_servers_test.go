@@ -76,4 +76,8 @@ func TestOnlyOpenShiftChoosesTheIDsOfPods(t *testing.T) {
 			t.Errorf("%+v: the security context is %v", c, s)
 		}
 	}
+	pod := renderPod(t, "pod: {securityContext: {runAsNonRoot: null, seccompProfile: null}}")
+	if s := at[object](pod, "spec", "securityContext"); fmt.Sprint(s["runAsUser"]) != "42415" {
+		t.Errorf("without its other defaults, the security context is %v", s)
+	}
 }

@@ -27,7 +27,8 @@ labels: {glimpse-release: {{ .Release.Name }}}
 {{/* The fields of the pods. Only a sysctl lets a user without capabilities listen on a port below 1024. */}}
 {{- define "glimpse.pod" -}}
 {{- $pod := deepCopy .Values.pod -}}
-{{- with $security := $pod.securityContext -}}
+{{- if kindIs "map" $pod.securityContext -}}
+{{- $security := $pod.securityContext -}}
 {{- range $key, $id := include "glimpse.defaultIDs" $ | fromJson -}}
 {{- if not (hasKey $security $key) }}{{ $_ := set $security $key $id }}{{ end -}}
 {{- end -}}

@@ -58,13 +58,14 @@ The ids of the user and the groups, unless the values set them. OpenShift assign
 A release that has these ids keeps them, because they own its files.
 */}}
 {{- define "glimpse.defaultIDs" -}}
-{{- $id := 42415 -}}
-{{- $isFixed := not (.Capabilities.APIVersions.Has "security.openshift.io/v1") -}}
-{{- if not $isFixed -}}
+{{- $ids := dict "runAsUser" 42415 "runAsGroup" 42415 "fsGroup" 42415 -}}
+{{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" -}}
 {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name -}}
 {{- /* A change of persistence removes the StatefulSet for a moment. */ -}}
 {{- $pod := ($set.spec).template | default (lookup "v1" "Pod" .Release.Namespace (printf "%s-0" .Release.Name)) -}}
-{{- $isFixed = eq (int (($pod.spec).securityContext).runAsUser) $id -}}
+{{- range $key, $id := deepCopy $ids -}}
+{{- if ne (get (($pod.spec).securityContext | default dict) $key | int) $id }}{{ $_ := unset $ids $key }}{{ end -}}
 {{- end -}}
-{{- $isFixed | ternary (dict "runAsUser" $id "runAsGroup" $id "fsGroup" $id) dict | toJson -}}
+{{- end -}}
+{{- toJson $ids -}}
 {{- end -}}
