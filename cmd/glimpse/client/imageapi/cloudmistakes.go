@@ -42,6 +42,9 @@ func hintForLine(text []byte) string {
 func checkSection(path string, v any) error {
 	switch v := v.(type) {
 	case []any:
+		if len(v) == 0 {
+			return nil
+		}
 		return fmt.Errorf("%s is a list, but must be a section. Remove the - before its keys, or the brackets", path)
 	case string:
 		if v == "" {
