@@ -27,7 +27,7 @@ type protection struct {
 // parts without a checksum. Older servers ignore or refuse a CRC32, but all servers know MD5.
 type protections struct {
 	forms   []protection
-	refused []atomic.Bool // for each form: the server has refused it, and has then accepted another one
+	refused []atomic.Bool // for each form: the server has ignored it, or refused it and accepted another one
 }
 
 func newProtections(amazon, https bool) protections {
@@ -77,6 +77,8 @@ func (u *upload) sendProtected(ctx context.Context, number int32, bufs [][]byte)
 			for _, before := range order[:tried] {
 				p.refused[before].Store(true)
 			}
+		} else if errors.Is(err, errUnconfirmed) {
+			p.refused[i].Store(true) // at once, or the parts that begin meanwhile would travel twice too
 		}
 		//mutate:true TestPartsGetChecksumThatServerWants
 		if !isRefused(err) || ctx.Err() != nil {
