@@ -121,9 +121,10 @@ func (l *RecordCache) waitForRead(ctx context.Context, id string, f *pendingRead
 	case <-patience.C:
 		return l.serveOutdated(ctx, id, errNoAnswer)
 	case <-ctx.Done():
-		return image.Image{}, image.Wrap(image.Unavailable, ctx.Err(), errNoAnswer.Msg)
 	}
 	switch {
+	case ctx.Err() != nil: // also if the read has ended meanwhile, so that the result does not depend on chance
+		return image.Image{}, image.Wrap(image.Unavailable, ctx.Err(), errNoAnswer.Msg)
 	case f.err == nil:
 		return f.record.Clone(), nil
 	case image.KindOf(f.err) == image.Unavailable:
