@@ -91,7 +91,7 @@ release-check: go ## all that CI leaves out, in steps; it continues where it sto
 # The longest packages start first, beside all others.
 test: SHELL := /bin/sh
 test: go ## the tests that need only Go: no root, no installation
-	@$(REPORT) -suite quick -tags $(TAGS) ./cmd/tests/systest ./proxy/modeltest ./cluster/... ./registry/... ./proxy ./...
+	@$(REPORT) -suite quick -tags $(TAGS) ./cmd/tests/systest ./proxy/api/modeltest ./cluster/... ./registry/... ./proxy/api ./...
 
 test-servers: go ## the tests with real servers, clients and mounts; installs them (Debian or Ubuntu, as root; not with DEPS=skip)
 	@.ci/deps offer
@@ -133,7 +133,7 @@ soak: go ## 30 minutes of mixed load and faults on one node, and 10 minutes with
 # The longest package starts first.
 test-race: go ## the tests of make test in the packages with goroutines, under the race detector; needs a C compiler
 	@CGO_ENABLED=1 $(REPORT) -race -suite quick -tags $(TAGS) $(TESTS) $(addprefix -except=,$(SLOW_WITH_RACE)) \
-		./cmd/glimpse $(CONCURRENT)
+		./cmd/glimpse/commands $(CONCURRENT)
 
 race: go ## the tests of make test and make test-servers under the race detector; with TESTS as for test-long
 	@$(WITH_CEPH) CGO_ENABLED=1 $(REPORT) -race -tags $(TAGS),servers$${ceph:+,$$ceph} $(TESTS) ./cmd/tests/systest ./...

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/registry/secret"
+	"glimpse/registry/base/secret"
 )
 
 // Errors that every driver returns, wrapped with details. Their texts hold neither credentials nor location URLs.

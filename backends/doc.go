@@ -41,11 +41,11 @@
 //
 // WithoutRetries turns off slowDown, Retries.Call and resumingReader. Failover needs a manifest and a second location.
 // After a silence of 10 s, each node of a detour gets only 3 s. If a node is unreachable or can't find the origin,
-// cluster/routing asks the next node. For a store of another zone, proxy/farstore asks the next worker.
+// cluster/routing asks the next node. For a store of another zone, proxy/images/farstore asks the next worker.
 //
 // No layer limits the total time, and a read that gets data never gives up. These are the longest times until a read
 // without any data fails, with the default keys. A Judge that finds the store down ends the read earlier.
-// TestFailedReadEndsWithinDocumentedTime in proxy/origin checks them, from the cache of the owner down to the driver.
+// TestFailedReadEndsWithinDocumentedTime in proxy/images/origin checks them, from the cache of the owner down to the driver.
 //
 //	The store                 1 location   2 locations
 //	refuses at once           5s           10s

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 const (

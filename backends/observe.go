@@ -4,7 +4,7 @@ import (
 	"context"
 	"io"
 
-	"glimpse/registry/meter"
+	"glimpse/registry/base/meter"
 )
 
 // Observer receives the events of a store, also several at once. All fields may be nil.

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // ownPiece is the step in which a PartStream allocates its own memory. So a small object needs little memory.

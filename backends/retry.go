@@ -7,7 +7,7 @@ import (
 	"io"
 	"time"
 
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 
 	"github.com/cenkalti/backoff/v5"
 )

@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // ErrSlowDown is the answer of a healthy server that wants fewer requests: S3's SlowDown, 429, or Swift's 498.

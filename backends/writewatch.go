@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/registry/dial"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/dial"
+	"glimpse/registry/base/pause"
 )
 
 // Refusal is the reason why a store that answers reads takes no data. It is a label in metrics.

@@ -15,7 +15,7 @@ import (
 //
 // In all variants, the kernel sends the data without a copy: the files with verify once, and the checked
 // memory otherwise (lentPages in package cachestore). A copy from this memory takes twice the CPU time.
-// Neither the node (cmd/glimpse/internal/listen) nor nginx (execNginx) paces connections within the
+// Neither the node (cmd/glimpse/node/listen) nor nginx (execNginx) paces connections within the
 // machine. With BBR, the pacing would take a third of the node's CPU time.
 func runWarm(l *workload) error {
 	l.describe(fmt.Sprintf("%d clients download the same cached image at the same time.", l.clients))

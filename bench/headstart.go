@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // headStart is the time between Nova's touch of an image, which starts the transfer, and the first read of the guest.

@@ -15,9 +15,9 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"glimpse/cmd/glimpse/client/hostdisk"
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/pull"
+	"glimpse/cmd/glimpse/hypervisor/hostdisk"
 )
 
 // hypervisor is a simulated host. All its connections share a link. It runs the code of `glimpse attach` and

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // scaleCloud has the servers of a scaleRow.

@@ -15,7 +15,7 @@ import (
 
 	"glimpse/bench/sim"
 	"glimpse/bench/testenv"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 const (

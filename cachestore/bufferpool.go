@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // class is the purpose of a buffer request. A fetch of the client level may wait for one

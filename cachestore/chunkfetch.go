@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // chunkFetch is the fetch of one chunk. The chunk is verified when the fetch is done. A sendRule says whether a reader

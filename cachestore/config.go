@@ -9,7 +9,7 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
-	"glimpse/registry/meter"
+	"glimpse/registry/base/meter"
 )
 
 // Manifests provides the chunk digests of objects.

@@ -10,7 +10,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs/faultfs"
+	"glimpse/registry/base/vfs/faultfs"
 )
 
 // flipBit damages the chunk files below dir. Their data is one labChunk, so at the offset mib the trailer begins.

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // copyPieceBytes is the size of one read from disk. Smaller reads need more CPU time. The data

@@ -15,8 +15,8 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
-	"glimpse/cachestore/vfs/faultfs"
-	"glimpse/cachestore/vfs/memfs"
+	"glimpse/registry/base/vfs/faultfs"
+	"glimpse/registry/base/vfs/memfs"
 )
 
 // faultCounter counts the log lines that report a problem of the cache disk.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/disk"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // diskHealth is what a Store keeps about a sick disk. The disk tier decides whether the disk is sick.

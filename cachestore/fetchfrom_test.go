@@ -11,7 +11,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
-	"glimpse/cachestore/vfs/memfs"
+	"glimpse/registry/base/vfs/memfs"
 )
 
 // Readers find the chunks afterwards, and the level's own source is never read.

@@ -8,7 +8,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
-	"glimpse/cachestore/vfs/memfs"
+	"glimpse/registry/base/vfs/memfs"
 )
 
 func TestNewManifestsAreCachedAfterManyPopularOnes(t *testing.T) {

@@ -116,7 +116,7 @@ type countingWriter struct{ *transfer }
 func (c countingWriter) Write(p []byte) (int, error) { c.bytes.Add(int64(len(p))); return len(p), nil }
 
 // slowUpload needs a long time to fill each buffer. If it gets no buffer soon, it continues
-// without one, like an upload in proxy/operations.
+// without one, like an upload in proxy/images/operations.
 func slowUpload(t *testing.T, s *Store, m *transfer) {
 	w := s.NewWriter(m.name, false)
 	defer w.Cancel()

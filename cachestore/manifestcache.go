@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/lossy"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/lossy"
+	"glimpse/registry/base/pause"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/registry/meter"
+	"glimpse/registry/base/meter"
 )
 
 // slowFolderTime is the time for one chunk after which a folder counts as slow, if one download reads it. This is

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/disk"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 const (

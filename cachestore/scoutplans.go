@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 const (

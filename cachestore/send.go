@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/registry/meter"
+	"glimpse/registry/base/meter"
 )
 
 const (

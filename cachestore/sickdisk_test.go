@@ -17,9 +17,9 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
-	"glimpse/cachestore/vfs"
-	"glimpse/cachestore/vfs/faultfs"
-	"glimpse/cachestore/vfs/memfs"
+	"glimpse/registry/base/vfs"
+	"glimpse/registry/base/vfs/faultfs"
+	"glimpse/registry/base/vfs/memfs"
 )
 
 const mib = 1 << 20

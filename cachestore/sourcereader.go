@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/registry/meter"
+	"glimpse/registry/base/meter"
 )
 
 // maxResumes is how often a batch opens a new stream after one broke.

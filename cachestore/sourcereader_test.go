@@ -6,7 +6,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
-	"glimpse/registry/meter"
+	"glimpse/registry/base/meter"
 )
 
 // The source of the home level asks the previous owners of an extent before the store.

@@ -14,8 +14,8 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
 	"glimpse/cachestore/evict"
-	"glimpse/registry/meter"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/meter"
+	"glimpse/registry/base/pause"
 )
 
 // Store is the chunk cache of one node: a memory tier, a disk tier, and the known digests

@@ -92,7 +92,7 @@ type Disposer struct {
 // Dispose ends an expired upload, and deletes its object if permitted. It returns true if nothing is left to do.
 func (d Disposer) Dispose(ctx context.Context, up Upload) (gone bool, err error) {
 	may, err := d.Uploads.ReapUpload(ctx, up.Token)
-	//mutate:replace proxy/operations.TestOtherNodeEndsUploadOfFailedNode (may == KeepObject || !d.Access.CanDelete(up)) => may == KeepObject
+	//mutate:replace proxy/images/operations.TestOtherNodeEndsUploadOfFailedNode (may == KeepObject || !d.Access.CanDelete(up)) => may == KeepObject
 	if err != nil || (may == KeepObject || !d.Access.CanDelete(up)) {
 		return false, err
 	}
@@ -123,7 +123,7 @@ func (d Disposer) removeAtLocator(ctx context.Context, up Upload, may Disposal) 
 		return false, nil
 	}
 	switch proven, err := d.checkTwins(ctx, up, up.Locator, may); {
-	//mutate:replace proxy/operations.TestMovesLoseNoData !proven => !proven && false
+	//mutate:replace proxy/images/operations.TestMovesLoseNoData !proven => !proven && false
 	case !proven:
 		return false, err
 	case may.deletes() && up.State == UploadForeign:
@@ -137,7 +137,7 @@ func (d Disposer) removeAtLocator(ctx context.Context, up Upload, may Disposal) 
 // removePublic is removeAtLocator for a name that the object of somebody else can have.
 func (d Disposer) removePublic(ctx context.Context, up Upload, name PublicName, may Disposal) (kept bool, err error) {
 	own, err := d.Deleter.AbortPublicName(ctx, up.Store, name)
-	//mutate:replace proxy/operations.TestObjectOfAnotherWriterStays !own || =>
+	//mutate:replace proxy/images/operations.TestObjectOfAnotherWriterStays !own || =>
 	if err != nil || !own || !may.deletes() {
 		return own, err
 	}
@@ -149,7 +149,7 @@ func (d Disposer) removePublic(ctx context.Context, up Upload, name PublicName, 
 
 // checkTwins reports whether the conditions of a permission are met for an object of the upload.
 func (d Disposer) checkTwins(ctx context.Context, up Upload, url image.Secret, may Disposal) (bool, error) {
-	//mutate:replace proxy/operations.TestWaitingDeletionKeepsLastCopy |NeedsOtherCopy =>
+	//mutate:replace proxy/images/operations.TestWaitingDeletionKeepsLastCopy |NeedsOtherCopy =>
 	if may&(HasTwin|NeedsOtherCopy) == 0 {
 		return true, nil
 	}

@@ -57,7 +57,7 @@ func EndedHolds(name string, all []string) (ended []string, err error) {
 		otherHost, otherUser := SplitHoldName(other)
 		switch {
 		case otherHost != host:
-		//mutate:replace proxy.TestUsersEndOnlyTheirHolds user == otherUser => user == otherUser || true
+		//mutate:replace proxy/api.TestUsersEndOnlyTheirHolds user == otherUser => user == otherUser || true
 		case user == "", user == otherUser:
 			ended = append(ended, other)
 		default:

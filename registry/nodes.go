@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
-	"glimpse/registry/pause"
 )
 
 // NodeRow is a row of the node table.

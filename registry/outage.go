@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
-	"glimpse/registry/pause"
 )
 
 // DatabaseOutage is in an Unavailable error if the database does not answer. The operation may have succeeded.

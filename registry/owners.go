@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"glimpse/registry/advice"
+	"glimpse/registry/base/advice"
 	"glimpse/registry/image"
 )
 

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
-	"glimpse/registry/pause"
 )
 
 // Limits of one run of the reaper.

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"glimpse/cachestore/lossy"
+	"glimpse/registry/base/lossy"
+	"glimpse/registry/base/meter"
 	"glimpse/registry/image"
-	"glimpse/registry/meter"
 )
 
 const (

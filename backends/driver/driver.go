@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/registry/base/settings"
 	"glimpse/registry/image"
-	"glimpse/registry/settings"
 )
 
 // CommonConfig contains the keys that every type of store has. The package settings explains the tags.

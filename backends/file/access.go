@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"glimpse/cachestore/vfs/gate"
+	"glimpse/registry/base/vfs/gate"
 
 	"golang.org/x/sys/unix"
 )

@@ -16,7 +16,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/driver"
-	"glimpse/registry/settings"
+	"glimpse/registry/base/settings"
 )
 
 // Driver contains the keys of the type file.

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"glimpse/backends"
-	"glimpse/cachestore/vfs/gate"
+	"glimpse/registry/base/vfs/gate"
 )
 
 // Config configures the store.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"glimpse/backends"
-	"glimpse/cachestore/vfs/gate"
+	"glimpse/registry/base/vfs/gate"
 )
 
 // dir is one folder of a store.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"glimpse/backends"
-	"glimpse/cachestore/vfs/gate"
+	"glimpse/registry/base/vfs/gate"
 )
 
 // listBatch is the number of names in memory at once.

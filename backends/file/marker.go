@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"glimpse/backends"
-	"glimpse/cachestore/vfs/gate"
+	"glimpse/registry/base/vfs/gate"
 )
 
 // A folder can be empty or wrong because its file system is not mounted. Then images seem to be lost, and new uploads

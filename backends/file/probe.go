@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"glimpse/cachestore/vfs"
+	"glimpse/registry/base/vfs"
 
 	"golang.org/x/sys/unix"
 )

@@ -7,7 +7,7 @@ import (
 	"os"
 
 	"glimpse/backends"
-	"glimpse/cachestore/vfs"
+	"glimpse/registry/base/vfs"
 
 	"golang.org/x/sys/unix"
 )

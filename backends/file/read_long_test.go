@@ -12,7 +12,7 @@ import (
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/cachestore/vfs"
+	"glimpse/registry/base/vfs"
 
 	"golang.org/x/sys/unix"
 )

@@ -16,7 +16,7 @@ import (
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/cachestore/vfs/gate"
+	"glimpse/registry/base/vfs/gate"
 
 	"golang.org/x/sys/unix"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"glimpse/backends"
-	"glimpse/cachestore/vfs/gate"
+	"glimpse/registry/base/vfs/gate"
 
 	"golang.org/x/sys/unix"
 )

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"glimpse/backends"
-	"glimpse/cachestore/vfs/gate"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
+	"glimpse/registry/base/vfs/gate"
 )
 
 const (

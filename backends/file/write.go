@@ -15,8 +15,8 @@ import (
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs/direct"
-	"glimpse/cachestore/vfs/gate"
+	"glimpse/registry/base/vfs/direct"
+	"glimpse/registry/base/vfs/gate"
 
 	"golang.org/x/sys/unix"
 )

@@ -79,7 +79,7 @@ func (w *WatchedBody) Read(p []byte) (int, error) {
 	}
 	start := time.Now()
 	w.timer.Reset(w.left)
-	//mutate:replace proxy/importing/fetch.TestSlowChunkIsNoSilence maxRead => len(p)
+	//mutate:replace proxy/images/importing/fetch.TestSlowChunkIsNoSilence maxRead => len(p)
 	n, err := w.body.Read(p[:min(len(p), maxRead)])
 	w.timer.Stop()
 	w.left -= time.Since(start)

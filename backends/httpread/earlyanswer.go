@@ -30,7 +30,7 @@ func (c uploadConn) NetConn() net.Conn { return c.Conn }
 
 func (c uploadConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
-	//mutate:false proxy.TestRefusedUploadGetsResponseOfUWSGI
+	//mutate:false proxy/api.TestRefusedUploadGetsResponseOfUWSGI
 	if errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) {
 		return len(p), nil
 	}

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 )
 
 // ErrForbidden means that the address of a server is allowed only for configured hosts.
@@ -48,7 +48,7 @@ type Guard struct {
 func NewGuard(hosts ...string) *Guard {
 	g := &Guard{hosts: map[string]bool{}}
 	for _, h := range hosts {
-		//mutate:false proxy/importing/fetch.TestPatternsAllowNoLocalAddress
+		//mutate:false proxy/images/importing/fetch.TestPatternsAllowNoLocalAddress
 		if IsHostPattern(h) {
 			g.patterns = append(g.patterns, h)
 			continue
@@ -102,7 +102,7 @@ func (g *Guard) DialContext(ctx context.Context, network, addr string) (net.Conn
 	}
 	d := net.Dialer{Timeout: connectTimeout}
 	// The check applies to the dialled address, because a second DNS query can return another one.
-	//mutate:delete proxy.TestInternalAddressesAreRefused
+	//mutate:delete proxy/api.TestInternalAddressesAreRefused
 	d.Control = func(_, addr string, _ syscall.RawConn) error { return g.checkDialed(addr) }
 	return d.DialContext(ctx, network, addr)
 }
@@ -132,7 +132,7 @@ func (g *Guard) checkAllAddresses(ctx context.Context, host string, viaProxy boo
 
 // addressesToCheck returns no addresses for a host that may have any, and for a name of a pattern that only the proxy can resolve.
 func (g *Guard) addressesToCheck(ctx context.Context, host string, viaProxy bool) ([]netip.Addr, error) {
-	//mutate:false proxy/importing/fetch.TestPatternsAllowNoLocalAddress
+	//mutate:false proxy/images/importing/fetch.TestPatternsAllowNoLocalAddress
 	if viaProxy && !reachesProxyUnchanged(host) {
 		return nil, errUnmapped
 	}
@@ -144,14 +144,14 @@ func (g *Guard) addressesToCheck(ctx context.Context, host string, viaProxy bool
 		return nil, errEncoded
 	}
 	// The node sends no query for an invalid name, and some proxies resolve all names below localhost without a query.
-	//mutate:replace proxy/importing/fetch.TestPatternsAllowNoLocalAddress || !IsHostName(host) =>
+	//mutate:replace proxy/images/importing/fetch.TestPatternsAllowNoLocalAddress || !IsHostName(host) =>
 	if !viaProxy || !MatchesHost(g.patterns, host) || !IsHostName(host) || strings.HasSuffix(NormalizeHost(host), ".localhost") {
 		return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	}
 	lookup, cancel := context.WithTimeout(ctx, patternLookupTimeout)
 	defer cancel()
 	all, _ := net.DefaultResolver.LookupNetIP(lookup, "ip", host) // sites without outside DNS answer with all kinds of errors
-	//mutate:replace proxy/importing/fetch.TestPatternsAllowNoLocalAddress all, => all[:0],
+	//mutate:replace proxy/images/importing/fetch.TestPatternsAllowNoLocalAddress all, => all[:0],
 	return all, ctx.Err()
 }
 
@@ -170,7 +170,7 @@ func (g *Guard) checkAddress(a netip.Addr) error {
 		b := a.As16()
 		a = netip.AddrFrom4([4]byte(b[12:]))
 	}
-	//mutate:false proxy/importing/fetch.TestDeniedNetworksAreRefusedAfterDNSQuery
+	//mutate:false proxy/images/importing/fetch.TestDeniedNetworksAreRefusedAfterDNSQuery
 	if slices.ContainsFunc(g.denied, func(p netip.Prefix) bool { return p.Contains(a) }) {
 		return fmt.Errorf("%w: disallowed_hosts contains it", ErrForbidden)
 	}

@@ -61,7 +61,7 @@ func IsHostPattern(entry string) bool {
 		return false
 	}
 	suffix, isPublic := publicsuffix.PublicSuffix(NormalizeHost(domain))
-	//mutate:replace proxy/importing/fetch.TestPatternsMatchNamesBelowTheirDomain !isPublic => !isPublic || true
+	//mutate:replace proxy/images/importing/fetch.TestPatternsMatchNamesBelowTheirDomain !isPublic => !isPublic || true
 	return first == "*" || !isPublic || suffix != NormalizeHost(domain)
 }
 

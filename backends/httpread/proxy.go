@@ -112,7 +112,7 @@ func useProxy(t *http.Transport, c TransportConfig, guard *Guard) error {
 			return proxy, nil
 		}
 		// Direct requests are checked too, because they could name the host of the proxy, which the dialer allows.
-		//mutate:replace proxy/importing/fetch.TestRulesHoldBehindProxy guard.checkAllAddresses => func(...any) error { return nil }
+		//mutate:replace proxy/images/importing/fetch.TestRulesHoldBehindProxy guard.checkAllAddresses => func(...any) error { return nil }
 		return proxy, guard.checkAllAddresses(r.Context(), r.URL.Hostname(), proxy != nil)
 	}
 	t.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"glimpse/registry/pemfile"
+	"glimpse/registry/base/pemfile"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/driver"
-	"glimpse/registry/settings"
+	"glimpse/registry/base/settings"
 )
 
 // Config is the configuration of one store.

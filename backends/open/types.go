@@ -11,7 +11,7 @@ import (
 	"glimpse/backends/s3"
 	"glimpse/backends/swift"
 	"glimpse/backends/web"
-	"glimpse/registry/settings"
+	"glimpse/registry/base/settings"
 )
 
 // storeType describes a type of store.

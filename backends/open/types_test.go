@@ -7,7 +7,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/bench/testkit"
-	"glimpse/registry/settings"
+	"glimpse/registry/base/settings"
 )
 
 // The configuration of a new type comes from the tags example, and from sampleConfigs if those are not enough.

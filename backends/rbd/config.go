@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"glimpse/registry/settings"
+	"glimpse/registry/base/settings"
 )
 
 // Config configures the store. Its fields are keys of the configuration.

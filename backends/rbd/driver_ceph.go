@@ -9,7 +9,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/driver"
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 )
 
 func TestTrialRefusesWrongKeyAndKeepsConnection(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/driver"
-	"glimpse/registry/dial"
-	"glimpse/registry/settings"
+	"glimpse/registry/base/dial"
+	"glimpse/registry/base/settings"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )

@@ -12,7 +12,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/httpread"
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"glimpse/backends"
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 )
 
 func answerDenied(message string) http.HandlerFunc {

@@ -154,7 +154,7 @@ func (s *Store) NamePlace(_ context.Context, at backends.Locator) (missing strin
 		return "", false
 	case s.config.namesBucket(l.bucket):
 		return "", true
-	//mutate:false cmd/glimpse/internal/storage.TestSurveyOnlyCountsLocationsOfUsers
+	//mutate:false cmd/glimpse/node/storage.TestSurveyOnlyCountsLocationsOfUsers
 	case l.access != "" && l.access != s.keys.Load().access:
 		return "", false
 	}

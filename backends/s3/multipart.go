@@ -9,7 +9,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/httpread"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"

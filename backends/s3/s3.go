@@ -14,8 +14,8 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/httpread"
-	"glimpse/registry/dial"
-	"glimpse/registry/settings"
+	"glimpse/registry/base/dial"
+	"glimpse/registry/base/settings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"

@@ -14,8 +14,8 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/httpread"
-	"glimpse/registry/dial"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/dial"
+	"glimpse/registry/base/pause"
 
 	"github.com/ncw/swift/v2"
 )

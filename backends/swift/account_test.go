@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 )
 
 // Keystone can lock an account after a few logins with a wrong password.

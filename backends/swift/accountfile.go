@@ -1,6 +1,6 @@
 package swift
 
-import "glimpse/registry/configparser"
+import "glimpse/registry/base/configparser"
 
 // FormatAccount returns one section of config_file as a file of its own. The text has only the settings that the login uses,
 // because comments and [DEFAULT] can contain the passwords of other accounts.

@@ -17,8 +17,8 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/httpread"
-	"glimpse/registry/configparser"
-	"glimpse/registry/dial"
+	"glimpse/registry/base/configparser"
+	"glimpse/registry/base/dial"
 )
 
 // Credentials are the login of one user.

@@ -13,7 +13,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/driver"
 	"glimpse/backends/httpread"
-	"glimpse/registry/settings"
+	"glimpse/registry/base/settings"
 )
 
 // Driver contains Glance's options without the prefix swift_store_.

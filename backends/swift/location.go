@@ -228,7 +228,7 @@ func (s *Store) NamePlace(_ context.Context, at backends.Locator) (missing strin
 		return "", false
 	}
 	hasUser := func(a *account) bool { return a.credentials().User == l.user }
-	//mutate:false cmd/glimpse/internal/storage.TestSurveyOnlyCountsLocationsOfUsers
+	//mutate:false cmd/glimpse/node/storage.TestSurveyOnlyCountsLocationsOfUsers
 	if l.user != "" && !slices.ContainsFunc(s.configuredAccounts(), hasUser) {
 		return "", false
 	}

@@ -16,7 +16,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // Create prepares an upload.

@@ -15,7 +15,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/httpread"
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 )
 
 // Config configures the connections to the servers.

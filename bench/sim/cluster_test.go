@@ -17,12 +17,12 @@ import (
 	"glimpse/cachestore/blake3"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
-	"glimpse/cachestore/vfs/memfs"
 	"glimpse/cluster"
 	"glimpse/cluster/clustertest"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/rebalancing"
 	"glimpse/cluster/routing"
+	"glimpse/registry/base/vfs/memfs"
 )
 
 var geometry = chunk.Geometry{ChunkSize: chunkSize, ChunksPerExtent: 4}

@@ -12,8 +12,8 @@ import (
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
-	"glimpse/cachestore/vfs"
-	"glimpse/cachestore/vfs/memfs"
+	"glimpse/registry/base/vfs"
+	"glimpse/registry/base/vfs/memfs"
 )
 
 const (

@@ -36,8 +36,8 @@ import (
 	"github.com/google/renameio/v2"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs/gate"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
+	"glimpse/registry/base/vfs/gate"
 )
 
 // Cache is the cache of this node.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 var geometry = chunk.Geometry{ChunkSize: 1 << 20, ChunksPerExtent: 4}

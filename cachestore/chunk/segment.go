@@ -45,7 +45,7 @@ func (s Segment) AppendChecksum() []byte {
 // ErrCorrupt if the checksum is wrong.
 func ParseChecksummedSegment(b []byte, seg, count int) (Segment, error) {
 	n := len(b) - checksumBytes
-	//mutate:false proxy/hashing.TestDamagedManifestIsReplaced
+	//mutate:false proxy/images/hashing.TestDamagedManifestIsReplaced
 	if n < 0 || crc32.Checksum(b[:n], castagnoli) != binary.LittleEndian.Uint32(b[n:]) {
 		return nil, fmt.Errorf("manifest segment %d of %d bytes: %w", seg, len(b), ErrCorrupt)
 	}

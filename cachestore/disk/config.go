@@ -6,8 +6,8 @@ import (
 	"log/slog"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs"
-	"glimpse/cachestore/vfs/gate"
+	"glimpse/registry/base/vfs"
+	"glimpse/registry/base/vfs/gate"
 )
 
 // Errors in addition to those of package chunk.

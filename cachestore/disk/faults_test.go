@@ -16,9 +16,9 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs"
-	"glimpse/cachestore/vfs/faultfs"
-	"glimpse/cachestore/vfs/memfs"
+	"glimpse/registry/base/vfs"
+	"glimpse/registry/base/vfs/faultfs"
+	"glimpse/registry/base/vfs/memfs"
 
 	"lukechampine.com/blake3"
 )

@@ -7,7 +7,7 @@ import (
 	"os"
 	"slices"
 
-	"glimpse/cachestore/vfs"
+	"glimpse/registry/base/vfs"
 )
 
 const largePiece = 1 << 20 // small enough that the meter sees the progress of a slow disk

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
-	"glimpse/cachestore/vfs"
+	"glimpse/registry/base/vfs"
 
 	"golang.org/x/sys/unix"
 )

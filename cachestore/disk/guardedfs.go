@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/cachestore/vfs"
-	"glimpse/cachestore/vfs/gate"
+	"glimpse/registry/base/vfs"
+	"glimpse/registry/base/vfs/gate"
 )
 
 // callTimeout ends the wait for a single call while the disk answers the other calls.

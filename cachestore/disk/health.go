@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"glimpse/cachestore/vfs"
+	"glimpse/registry/base/vfs"
 
 	"golang.org/x/time/rate"
 )

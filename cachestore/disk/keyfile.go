@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs"
+	"glimpse/registry/base/vfs"
 )
 
 const (

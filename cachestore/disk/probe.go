@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"glimpse/cachestore/vfs"
+	"glimpse/registry/base/vfs"
 )
 
 const (

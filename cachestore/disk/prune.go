@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // The default marks. In a disk tier of 1 TiB, they keep 0.5 to 1 GiB free: the writes of about a second.

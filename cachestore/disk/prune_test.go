@@ -5,7 +5,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs/memfs"
+	"glimpse/registry/base/vfs/memfs"
 )
 
 const testChunkBytes = 256 << 10

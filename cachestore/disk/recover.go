@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs"
+	"glimpse/registry/base/vfs"
 )
 
 // recoverWorkers is the number of directories that are read concurrently. It exceeds the

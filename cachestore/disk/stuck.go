@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 const (

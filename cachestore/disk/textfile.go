@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs"
+	"glimpse/registry/base/vfs"
 )
 
 const checksumLineBytes = 9 // 8 hex digits and a line feed

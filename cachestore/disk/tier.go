@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"glimpse/cachestore/evict"
-	"glimpse/cachestore/vfs"
-	"glimpse/cachestore/vfs/gate"
+	"glimpse/registry/base/vfs"
+	"glimpse/registry/base/vfs/gate"
 )
 
 // Tier is the disk tier of the cache. Any goroutine may call its methods.

@@ -12,9 +12,9 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/blake3"
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs"
-	"glimpse/cachestore/vfs/faultfs"
-	"glimpse/cachestore/vfs/memfs"
+	"glimpse/registry/base/vfs"
+	"glimpse/registry/base/vfs/faultfs"
+	"glimpse/registry/base/vfs/memfs"
 )
 
 func openTier(t *testing.T, dir string, size int64) *Tier {

@@ -11,7 +11,7 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/evict"
-	"glimpse/cachestore/vfs"
+	"glimpse/registry/base/vfs"
 )
 
 // The file of uses lets the eviction policy survive a restart. All numbers are little-endian:

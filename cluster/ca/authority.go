@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"glimpse/registry/pemfile"
+	"glimpse/registry/base/pemfile"
 )
 
 // KeyPair holds a certificate and its private key in PEM. The key is secret.
@@ -92,7 +92,7 @@ func OnlyCertificates(text []byte) string {
 	var all []byte
 	blocks, _ := pemfile.Blocks(text) // a skipped part only reduces the trust
 	for _, block := range blocks {
-		//mutate:true cmd/glimpse/invitation.TestKeyOfCADoesNotTravel
+		//mutate:true cmd/glimpse/setup/invitation.TestKeyOfCADoesNotTravel
 		//mutate:true TestKeyAndCertificatesAreFoundInJoinedFiles
 		if strings.HasSuffix(block.Type, "CERTIFICATE") { // as in pemfile.Certificates
 			all = append(all, pem.EncodeToMemory(block)...)

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/registry/pemfile"
+	"glimpse/registry/base/pemfile"
 )
 
 // Config names the files of a node's certificate and the identity that it must have.

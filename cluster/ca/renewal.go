@@ -13,7 +13,7 @@ import (
 	"os"
 	"time"
 
-	"glimpse/registry/pemfile"
+	"glimpse/registry/base/pemfile"
 )
 
 // A renewal certifies the key that a node has already, so no private key travels and the node replaces only one file. The messages

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"glimpse/cluster"
-	"glimpse/registry/ask"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/ask"
+	"glimpse/registry/base/pause"
 )
 
 const (

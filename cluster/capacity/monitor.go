@@ -10,7 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"glimpse/cluster"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 const (

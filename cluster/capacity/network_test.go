@@ -13,7 +13,7 @@ import (
 
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 const usualLink = 12e6

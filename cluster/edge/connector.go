@@ -17,7 +17,7 @@ import (
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"glimpse/cluster/placement"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // delegate implements the callbacks of memberlist. memberlist calls them under its own lock,

@@ -13,9 +13,9 @@ import (
 	"sync"
 	"time"
 
-	"glimpse/registry/ask"
-	"glimpse/registry/dial"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/ask"
+	"glimpse/registry/base/dial"
+	"glimpse/registry/base/pause"
 
 	"github.com/cenkalti/backoff/v5"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"glimpse/registry/loopback"
+	"glimpse/registry/base/loopback"
 )
 
 const (

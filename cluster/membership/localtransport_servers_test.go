@@ -13,7 +13,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/registry/loopback"
+	"glimpse/registry/base/loopback"
 )
 
 func TestOtherAccountsCannotGossipWithoutKeys(t *testing.T) {

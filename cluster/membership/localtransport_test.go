@@ -8,7 +8,7 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/cluster/placement"
-	"glimpse/registry/loopback"
+	"glimpse/registry/base/loopback"
 )
 
 func guarded(_ int, c *Config) { c.Guard = loopback.NewGuard() }

@@ -17,8 +17,8 @@ import (
 
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
-	"glimpse/registry/loopback"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/loopback"
+	"glimpse/registry/base/pause"
 )
 
 // Profiles select how fast the cluster detects a failed node.

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"glimpse/cluster/placement"
-	"glimpse/registry/ask"
+	"glimpse/registry/base/ask"
 )
 
 // twinPings outlasts a lost packet. Each ping of a dead node takes the timeout of a probe.

@@ -18,7 +18,7 @@ import (
 	"glimpse/cluster/clustertest"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/routing"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 var smallGeometry = chunk.Geometry{ChunkSize: 8 << 10, ChunksPerExtent: 4}

@@ -7,7 +7,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // copier copies chunks from other nodes into the cache of this node.

@@ -11,7 +11,7 @@ import (
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // collectDemand learns from all nodes of the zone which extents need a second copy on this node. It

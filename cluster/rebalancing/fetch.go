@@ -8,7 +8,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // fetchFromNode copies all chunks that a node lists for this one.

@@ -12,7 +12,7 @@ import (
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // maxCheckedChunks limits the work for one page.

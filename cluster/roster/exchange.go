@@ -11,8 +11,8 @@ import (
 
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
-	"glimpse/registry/ask"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/ask"
+	"glimpse/registry/base/pause"
 )
 
 const (

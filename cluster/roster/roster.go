@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"glimpse/cachestore/vfs/gate"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
+	"glimpse/registry/base/vfs/gate"
 )
 
 const (

@@ -15,9 +15,9 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs/faultfs"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
+	"glimpse/registry/base/vfs/faultfs"
 )
 
 var racks = []string{"a", "b", "c", "d", "e", "f", "g", "h"}

@@ -20,7 +20,7 @@ import (
 	"glimpse/cluster/clustertest"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // wiredCluster has the real transport.

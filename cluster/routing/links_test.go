@@ -11,11 +11,11 @@ import (
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
-	"glimpse/cachestore/vfs/faultfs"
-	"glimpse/cachestore/vfs/memfs"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
+	"glimpse/registry/base/vfs/faultfs"
+	"glimpse/registry/base/vfs/memfs"
 )
 
 // withDisk returns a cache whose disk holds the image. Its memory holds less.

@@ -11,9 +11,9 @@ import (
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
-	"glimpse/cachestore/vfs/memfs"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
+	"glimpse/registry/base/vfs/memfs"
 )
 
 // tight returns a cache with much less memory than the image needs.

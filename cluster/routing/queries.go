@@ -11,7 +11,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // answerTimeout applies to a node that is known to have the data.

@@ -10,7 +10,7 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 const (

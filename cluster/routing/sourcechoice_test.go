@@ -13,7 +13,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // farSites is a reader in the zone "west". Each other zone has one node and one store, both with the name of the zone.

@@ -13,7 +13,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 const (

@@ -20,7 +20,7 @@ import (
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 )
 
 // startFaultyPeer starts a peer that sends the bytes of answer to each request.

@@ -9,7 +9,7 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 )
 
 // ClientStats counts since the start of the client.

@@ -23,8 +23,8 @@ import (
 	"glimpse/cluster"
 	"glimpse/cluster/ca"
 	"glimpse/cluster/placement"
-	"glimpse/registry/dial"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/dial"
+	"glimpse/registry/base/pause"
 )
 
 // ClientConfig configures a Client. Zero values have defaults.

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 )
 
 // peerFault is a kind of failure of a peer.

@@ -12,7 +12,7 @@ import (
 	"glimpse/cluster/clustertest"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 
 	"github.com/google/go-cmp/cmp"
 )

@@ -11,7 +11,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // idleListener accepts nothing. Connections in memory reach the server through ServeConn.

@@ -20,7 +20,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/ca"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // LocalCache answers requests with the data of this node.

@@ -8,7 +8,7 @@ import (
 	"net"
 	"syscall"
 
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 )
 
 // handshakeTLS returns the encrypted connection. If the other side is not the expected node,

@@ -3,7 +3,6 @@ package main
 import (
 	_ "embed"
 	"fmt"
-	"io"
 	"runtime/debug"
 	"strings"
 	"time"
@@ -41,11 +40,4 @@ func describeBuild(release string, b *debug.BuildInfo) string {
 		release += ".changed"
 	}
 	return release
-}
-
-type versionCmd struct{}
-
-func (versionCmd) Run(out io.Writer) error {
-	_, err := fmt.Fprintln(out, "glimpse", version)
-	return err
 }

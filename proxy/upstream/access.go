@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"glimpse/proxy/identity"
+	"glimpse/proxy/access/identity"
 	"glimpse/registry/image"
 )
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
-	"glimpse/proxy/identity"
+	"glimpse/proxy/access/identity"
 )
 
 func TestPermissionBelongsToOneIdentity(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/proxy/holdback"
-	"glimpse/proxy/origin"
+	"glimpse/proxy/images/holdback"
+	"glimpse/proxy/images/origin"
 	"glimpse/registry/image"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 
 	"golang.org/x/sys/unix"
 )

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
-	"glimpse/proxy/identity"
-	"glimpse/registry/pause"
+	"glimpse/proxy/access/identity"
+	"glimpse/registry/base/pause"
 
 	"golang.org/x/sys/unix"
 )

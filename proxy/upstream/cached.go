@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/proxy/origin"
+	"glimpse/proxy/images/origin"
 	"glimpse/registry/image"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/registry"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // damageLogInterval is the minimum time between two log lines about the damage of the same copy. Guests repeat failed reads.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"sync"
 
-	"glimpse/proxy/history"
-	"glimpse/registry/meter"
+	"glimpse/proxy/reports/history"
+	"glimpse/registry/base/meter"
 
 	"golang.org/x/sys/unix"
 )

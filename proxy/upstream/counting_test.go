@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
-	"glimpse/cachestore/vfs"
-	"glimpse/proxy/history"
+	"glimpse/proxy/reports/history"
+	"glimpse/registry/base/vfs"
 )
 
 func TestSkippedStartCountsOnlyAsRead(t *testing.T) {

@@ -19,8 +19,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
-	"glimpse/registry/pause"
 )
 
 // A Glance stores image.ExpectedHashProperty and ignores it. So this node compares the files that pass it, and refuses
@@ -103,7 +103,7 @@ func dropInheritedHash(q *Request) {
 	}
 	// Cinder names no volume. It adds this property to a volume whose image it has downloaded, and not to a clone.
 	isOfVolume := fields["signature_verified"] != nil || q.Header.Get("X-Service-Token") != ""
-	//mutate:true proxy.TestImageOfVolumeLosesInheritedHash
+	//mutate:true proxy/api.TestImageOfVolumeLosesInheritedHash
 	if !isOfVolume && !parseImage(fields).InheritsExpectedHash() {
 		return
 	}
@@ -165,7 +165,7 @@ func (c imageCall) send(ctx context.Context, method, target, patch string, answe
 	}
 	defer resp.Body.Close()
 	switch code := resp.StatusCode; {
-	//mutate:replace proxy.TestUploadNeedsRecordFromUpstream http.StatusInternalServerError => 1000
+	//mutate:replace proxy/api.TestUploadNeedsRecordFromUpstream http.StatusInternalServerError => 1000
 	case code >= http.StatusInternalServerError, code == http.StatusTooManyRequests:
 		return code, errNoRecord
 	case code == http.StatusOK && answer != nil:

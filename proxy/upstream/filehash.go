@@ -10,7 +10,7 @@ import (
 
 	"glimpse/backends/httpread"
 	"glimpse/cachestore/chunk"
-	"glimpse/proxy/hashing"
+	"glimpse/proxy/images/hashing"
 	"glimpse/registry/image"
 )
 
@@ -94,7 +94,7 @@ func (f File) hashBody(resp *http.Response, from int64) error {
 		if from > 0 {
 			return skipStart(resp, from, size)
 		}
-	//mutate:replace proxy.TestEndOfFileWithoutCacheIsChecked err == nil && => err == nil && false &&
+	//mutate:replace proxy/api.TestEndOfFileWithoutCacheIsChecked err == nil && => err == nil && false &&
 	case err == nil && part.Last == size-1:
 		resp.Body.Close()
 		return errUncheckedEnd
@@ -116,7 +116,7 @@ func skipStart(resp *http.Response, from, size int64) error {
 func (b *hashedBody) Read(p []byte) (int, error) {
 	if b.left == 0 || len(p) == 0 {
 		n, err := b.ReadCloser.Read(p)
-		//mutate:false proxy.TestWrongFileWithoutCacheIsCut
+		//mutate:false proxy/api.TestWrongFileWithoutCacheIsCut
 		if n > 0 {
 			return 0, errWrongHash // the file is longer than its record says
 		}
@@ -125,7 +125,7 @@ func (b *hashedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p[:min(int64(len(p)), max(1, b.left-1))])
 	b.hash.add(p[:n])
 	b.left -= int64(n)
-	//mutate:false proxy.TestWrongFileWithoutCacheIsCut
+	//mutate:false proxy/api.TestWrongFileWithoutCacheIsCut
 	if b.left == 0 && !b.hash.isCorrect() {
 		b.file.s.reject(b.file.record.ID)
 		return 0, errWrongHash

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"glimpse/cachestore/vfs"
-	"glimpse/cachestore/vfs/gate"
+	"glimpse/registry/base/vfs"
+	"glimpse/registry/base/vfs/gate"
 
 	"golang.org/x/sys/unix"
 )

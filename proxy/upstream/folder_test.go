@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
-	"glimpse/cachestore/vfs/gate"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
+	"glimpse/registry/base/vfs/gate"
 )
 
 func TestRangesReplaceCopyInSilentFolder(t *testing.T) {

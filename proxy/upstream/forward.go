@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 	"glimpse/registry/image"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // A node can't tell a request that hangs from a store that is slow to begin. Without the node, a later client would

@@ -22,7 +22,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
-	"glimpse/proxy/identity"
+	"glimpse/proxy/access/identity"
 
 	"go.uber.org/goleak"
 )

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs"
 	"glimpse/registry"
+	"glimpse/registry/base/vfs"
 
 	"github.com/google/renameio/v2"
 )

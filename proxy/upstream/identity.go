@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/proxy/identity"
+	"glimpse/proxy/access/identity"
+	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
-	"glimpse/registry/pause"
 
 	"golang.org/x/sync/singleflight"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
-	"glimpse/proxy/identity"
+	"glimpse/proxy/access/identity"
 	"glimpse/registry"
 )
 

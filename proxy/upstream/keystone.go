@@ -1,6 +1,6 @@
 package upstream
 
-import "glimpse/proxy/identity"
+import "glimpse/proxy/access/identity"
 
 // KeystoneOf returns the Keystone that validates the tokens for an authenticator, or nil. The result of Service.Authenticator
 // finds its Keystone with the first request.

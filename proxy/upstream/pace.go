@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/proxy/holdback"
-	"glimpse/proxy/origin"
-	"glimpse/registry/pause"
+	"glimpse/proxy/images/holdback"
+	"glimpse/proxy/images/origin"
+	"glimpse/registry/base/pause"
 )
 
 // The caches can have a part of a file that the reader must read again from its start, for example after a restart.

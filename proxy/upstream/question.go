@@ -10,7 +10,7 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/registry"
-	"glimpse/registry/ask"
+	"glimpse/registry/base/ask"
 )
 
 // Peers are the other nodes of the cluster.

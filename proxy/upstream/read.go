@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"glimpse/proxy/identity"
+	"glimpse/proxy/access/identity"
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 )

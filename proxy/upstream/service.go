@@ -20,10 +20,10 @@ import (
 
 	"glimpse/backends/httpread"
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs/gate"
-	"glimpse/proxy/history"
-	"glimpse/registry/dial"
-	"glimpse/registry/pause"
+	"glimpse/proxy/reports/history"
+	"glimpse/registry/base/dial"
+	"glimpse/registry/base/pause"
+	"glimpse/registry/base/vfs/gate"
 
 	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/hashicorp/golang-lru/v2/simplelru"

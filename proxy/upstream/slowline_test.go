@@ -11,7 +11,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
-	"glimpse/proxy/identity"
+	"glimpse/proxy/access/identity"
 )
 
 // slowWriter needs two seconds for each piece of a file.

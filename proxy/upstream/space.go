@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"glimpse/cachestore/vfs/gate"
+	"glimpse/registry/base/vfs/gate"
 
 	"golang.org/x/sys/unix"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
-	"glimpse/proxy/history"
+	"glimpse/proxy/reports/history"
 )
 
 func TestCopiesLeaveConfiguredShareFree(t *testing.T) {

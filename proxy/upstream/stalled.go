@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // A range can wait for long while its reader reads the file from the start, or while the upstream service pauses. Neither is a

@@ -15,7 +15,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
-	"glimpse/proxy/identity"
+	"glimpse/proxy/access/identity"
 )
 
 func TestFileLeavesUpstreamOnceForAllNodes(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"glimpse/registry"
-	"glimpse/registry/ask"
+	"glimpse/registry/base/ask"
+	"glimpse/registry/base/meter"
 	"glimpse/registry/image"
-	"glimpse/registry/meter"
 )
 
 // callTime is longer than the wait of a transaction for its locks.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"glimpse/registry"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // Database is the part of the registry that a node always reaches itself.

@@ -62,7 +62,7 @@ var ErrUnexpectedHash = errors.New("the file does not have the expected hash")
 
 // Check returns an Invalid error with both values unless h is "" or found.
 func (h FileHash) Check(found FileHash) error {
-	//mutate:true proxy/importing.TestExpectedHashIsCheckedOnEveryWay
+	//mutate:true proxy/images/importing.TestExpectedHashIsCheckedOnEveryWay
 	if h == "" || h == found {
 		return nil
 	}
@@ -121,12 +121,12 @@ func (m *Image) endExpectation() error {
 		return err
 	case m.Status == Queued && expected == "": // no file has arrived
 		m.SetVerifiedHash("")
-	//mutate:false proxy.TestLocationIsComparedWithExpectedHash
+	//mutate:false proxy/api.TestLocationIsComparedWithExpectedHash
 	case expected != "" && (m.Status == Queued || expected != m.VerifiedHash()):
 		return Errorf(Conflict, "The data was not compared with %s. Set this property first, and then upload the file, "+
 			"import it, or add its location with POST.", ExpectedHashProperty)
 	}
-	//mutate:delete proxy.TestExpectedHashIsNeverInherited
+	//mutate:delete proxy/api.TestExpectedHashIsNeverInherited
 	delete(m.Properties, ExpectedHashProperty)
 	return nil
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"glimpse/registry/secret"
+	"glimpse/registry/base/secret"
 )
 
 // Image is the record of an image. A nil pointer means null, or NULL.

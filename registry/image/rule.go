@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"glimpse/registry/advice"
+	"glimpse/registry/base/advice"
 )
 
 // Rule selects images, for the keys cache.warm and stores.ID.keep. An image must meet all conditions that are set.

@@ -32,7 +32,7 @@ func (m Image) keepsOriginal() bool {
 // comparison, so nodes that don't know the tag compare too. After the file has begun to arrive, a tag is only a tag: the
 // data may be an unpacked or converted disk.
 func (m *Image) ApplyHashTags(before Image) error {
-	//mutate:false proxy.TestLateHashTagChangesNothing
+	//mutate:false proxy/api.TestLateHashTagChangesNothing
 	if !m.AwaitsFile() {
 		return nil
 	}
@@ -44,14 +44,14 @@ func (m *Image) ApplyHashTags(before Image) error {
 			continue
 		}
 		h := hashInTag(tag)
-		//mutate:false proxy.TestHashTagMustBeValid
+		//mutate:false proxy/api.TestHashTagMustBeValid
 		if h == "" {
 			return errInvalidHash
 		}
 		if other := m.validExpectedHash(); other != "" && other != h {
 			return Errorf(Invalid, "A tag has the hash %s, but the image expects %s. Name only one hash.", h, other)
 		}
-		//mutate:delete proxy.TestHashTagIsComparedAndStays
+		//mutate:delete proxy/api.TestHashTagIsComparedAndStays
 		m.setOrRemove(ExpectedHashProperty, string(h))
 	}
 	return nil

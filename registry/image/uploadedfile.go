@@ -79,12 +79,12 @@ func (f UploadedFile) SplitHash() (algo, value string) {
 
 // CheckMayChange returns an error with the reason if the file of the image must stay as it was uploaded.
 func (m Image) CheckMayChange() error {
-	//mutate:false proxy/operations.TestUserKeepsTheFileWithOneProperty
+	//mutate:false proxy/images/operations.TestUserKeepsTheFileWithOneProperty
 	if m.keepsOriginal() {
 		return ErrKeepsOriginal
 	}
 	for name := range m.Properties {
-		//mutate:false proxy/operations.TestSignedImageStaysAsItIs
+		//mutate:false proxy/images/operations.TestSignedImageStaysAsItIs
 		if IsGuard(name) {
 			return ErrGuarded
 		}

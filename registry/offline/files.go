@@ -15,8 +15,8 @@ import (
 	"strings"
 	"sync"
 
-	"glimpse/cachestore/vfs"
 	"glimpse/registry"
+	"glimpse/registry/base/vfs"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
-	"glimpse/registry/pause"
 )
 
 // Limits of what one node saves.

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
-	"glimpse/cachestore/vfs"
-	"glimpse/cachestore/vfs/faultfs"
 	"glimpse/registry"
+	"glimpse/registry/base/vfs"
+	"glimpse/registry/base/vfs/faultfs"
 	"glimpse/registry/image"
 )
 

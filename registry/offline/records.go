@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/cachestore/vfs"
-	"glimpse/cachestore/vfs/gate"
 	"glimpse/registry"
+	"glimpse/registry/base/vfs"
+	"glimpse/registry/base/vfs/gate"
 	"glimpse/registry/image"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/cachestore/vfs/faultfs"
-	"glimpse/cachestore/vfs/memfs"
 	"glimpse/registry"
+	"glimpse/registry/base/vfs/faultfs"
+	"glimpse/registry/base/vfs/memfs"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 	"glimpse/registry/sqlstore/sqltest"

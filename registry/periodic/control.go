@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"glimpse/registry"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // State says whether a service runs, waits or is paused.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 
 	"golang.org/x/time/rate"
 )

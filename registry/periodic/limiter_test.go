@@ -10,7 +10,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // measure returns the time that a pass of the service "s" waits.

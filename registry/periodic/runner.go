@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"glimpse/registry"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // Service is work that repeats.

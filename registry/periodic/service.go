@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"glimpse/registry"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // service is a Service that a Runner repeats.

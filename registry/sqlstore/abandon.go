@@ -26,10 +26,10 @@ func (db *DB) AbandonLocations(ctx context.Context, imageID, store string, lost 
 			return slices.ContainsFunc(lost, func(o image.Location) bool { return o.ID == l.ID })
 		})
 		switch {
-		//mutate:false cmd/glimpse/internal/storage.TestLastCopyIsNeverAbandoned
+		//mutate:false cmd/glimpse/node/storage.TestLastCopyIsNeverAbandoned
 		case !slices.ContainsFunc(rest, func(l image.Location) bool { return l.ID == good }):
 			return image.Errorf(image.Conflict, "The locations of the image have changed meanwhile.")
-		//mutate:false cmd/glimpse/internal/storage.TestLastCopyIsNeverAbandoned
+		//mutate:false cmd/glimpse/node/storage.TestLastCopyIsNeverAbandoned
 		case w.hasImportTask(old.ID):
 			return image.Errorf(image.Conflict, "An import of the image runs.")
 		case old.deleted:
@@ -121,7 +121,7 @@ func (w *writer) abandonUploads(imageID string, isLost func(registry.Upload) boo
 		registry.UploadLive, registry.UploadStaged, registry.UploadDone, registry.UploadFailed, registry.UploadForeign)
 	for _, up := range all {
 		isStaged := up.State == registry.UploadStaged && r.Status == image.Uploading
-		//mutate:false cmd/glimpse/internal/storage.TestAbandonedStoreLeavesNoWorkForReapers
+		//mutate:false cmd/glimpse/node/storage.TestAbandonedStoreLeavesNoWorkForReapers
 		if !isLost(up) || isStaged || slices.ContainsFunc(r.Locations, up.Location().MayShareObject) {
 			continue
 		}
@@ -132,10 +132,10 @@ func (w *writer) abandonUploads(imageID string, isLost func(registry.Upload) boo
 		if err != nil {
 			return err
 		}
-		//mutate:delete cmd/glimpse/internal/storage.TestAbandonedStoreLeavesNoWorkForReapers
+		//mutate:delete cmd/glimpse/node/storage.TestAbandonedStoreLeavesNoWorkForReapers
 		w.setUploadState(a, registry.UploadClean)
 		// With its locator, the row would permit "glimpse db check --delete-unused" to delete the object.
-		//mutate:delete cmd/glimpse/internal/storage.TestNoUploadNamesAbandonedObject
+		//mutate:delete cmd/glimpse/node/storage.TestNoUploadNamesAbandonedObject
 		w.Exec("UPDATE glimpse_uploads SET locator = '' WHERE token = ?", up.Token)
 	}
 	return cmp.Or(err, w.Err())

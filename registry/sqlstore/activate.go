@@ -42,7 +42,7 @@ func (db *DB) completeUpload(ctx context.Context, op, token string, status image
 		if err := w.extendTaskLease(registry.TaskLeaseOf(ctx)); err != nil {
 			return err
 		}
-		//mutate:false proxy/operations.TestPropertyThatArrivesDuringUploadKeepsTheFile
+		//mutate:false proxy/images/operations.TestPropertyThatArrivesDuringUploadKeepsTheFile
 		if a.Converted.IsDisk() { // the properties may have changed during the upload
 			if err := old.CheckMayChange(); err != nil {
 				return err
@@ -64,7 +64,7 @@ func (db *DB) completeUpload(ctx context.Context, op, token string, status image
 			}
 			w.setUploadState(original, registry.UploadFailed)
 		}
-		//mutate:false proxy/operations.TestHashesFollowUpload
+		//mutate:false proxy/images/operations.TestHashesFollowUpload
 		if a.HashLater {
 			w.addHashJob(old.ID, 0)
 		}
@@ -95,7 +95,7 @@ func (db *DB) CompleteCopy(ctx context.Context, token, holder string, fn func(*i
 		if old == nil || !at.isLive() {
 			return errUploadOver()
 		}
-		//mutate:delete proxy/importing.TestStoresKeepTheOrderOfTheRequest
+		//mutate:delete proxy/images/importing.TestStoresKeepTheOrderOfTheRequest
 		w.place = w.findPlace(old.ID, at.Store)
 		stored, err = w.changeImage(old, fn)
 		w.settleName(&at, stored.Locations...)
@@ -127,7 +127,7 @@ func (db *DB) ReplaceLocation(ctx context.Context, up registry.Upload, old image
 		case before.Status == image.Importing: // nobody has downloaded the object
 			_, err = w.releaseObject(at.ImageID, at.Store, at.Node, old.URL)
 		default:
-			//mutate:replace proxy/auditing.TestDamagedObjectIsReplaced registry.DamagedObjectAge => 0*registry.DamagedObjectAge
+			//mutate:replace proxy/services/auditing.TestDamagedObjectIsReplaced registry.DamagedObjectAge => 0*registry.DamagedObjectAge
 			err = w.leaseObject(at.Upload, old, registry.DamagedObjectAge)
 		}
 		w.settleName(&at, newLocation(a, ""))
@@ -236,7 +236,7 @@ func (w *writer) endConvertedCopy(m image.Image, c registry.ConvertedCopy) error
 		}
 	}
 	if c.Old.ID != 0 {
-		//mutate:replace proxy/operations.TestFormerFileStaysWhileDeletedImageIsHeld registry.ReplacedDataAge => -registry.ReplacedDataAge
+		//mutate:replace proxy/images/operations.TestFormerFileStaysWhileDeletedImageIsHeld registry.ReplacedDataAge => -registry.ReplacedDataAge
 		err = w.leaseObject(up.Upload, c.Old, registry.ReplacedDataAge)
 	}
 	w.settleName(&up, newLocation(c.Activation, ""))

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
-	"glimpse/registry/pause"
 	"glimpse/registry/sqlstore/internal/backup"
 	"glimpse/registry/sqlstore/internal/engine"
 	"glimpse/registry/sqlstore/internal/schema"

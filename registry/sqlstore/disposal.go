@@ -45,7 +45,7 @@ func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Dispos
 			w.markUploadsDue(a.ImageID)
 		}
 		k, name := w.loadKept(token), w.loadName(token)
-		//mutate:false proxy/operations.TestNameIsCleanedAfterAnEarlierVersion
+		//mutate:false proxy/images/operations.TestNameIsCleanedAfterAnEarlierVersion
 		if a.State == registry.UploadClean && name.isUnsettled() { // a node of an earlier version knows only the locator
 			w.setUploadState(a, registry.UploadFailed)
 			a.State, k.expired = registry.UploadFailed, true
@@ -141,7 +141,7 @@ func (w *writer) decide(a lockedUpload, k keptObject, name nameRow) (registry.Di
 		return registry.KeepObject, nil
 	}
 	if hasGlanceName {
-		//mutate:false proxy/operations.TestObjectOfRunningGlanceStays
+		//mutate:false proxy/images/operations.TestObjectOfRunningGlanceStays
 		if w.isBeingWritten(a.ImageID) {
 			return registry.KeepObject, nil
 		}

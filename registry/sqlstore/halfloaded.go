@@ -45,7 +45,7 @@ func (w *writer) lacksRows(a lockedUpload) bool {
 	if a.imageMissing {
 		return true
 	}
-	//mutate:false proxy/operations.TestHalfLoadedDatabaseDeletesNothing
+	//mutate:false proxy/images/operations.TestHalfLoadedDatabaseDeletesNothing
 	if a.State == registry.UploadFailed && a.LeaseUntil.UnixMicro() == keptLease &&
 		w.Row("SELECT 1 FROM glimpse_kept_objects WHERE token = ?", a.Token) == nil {
 		return true

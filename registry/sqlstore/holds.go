@@ -167,7 +167,7 @@ func (db *DB) IsHolder(ctx context.Context, imageID, user string) (bool, error) 
 	}
 	// All names of a user's holds have this end.
 	own := "h.host LIKE ? AND h.expires > " + db.dialect.CurrentTime()
-	//mutate:replace proxy.TestOnlyHolderReadsImageThatBecameHidden i.deleted = 1 => 1 = 1
+	//mutate:replace proxy/api.TestOnlyHolderReadsImageThatBecameHidden i.deleted = 1 => 1 = 1
 	counts := "(i.deleted = 1 OR " + own + ")"
 	query := "SELECT h.host FROM glimpse_holds h JOIN images i ON i.id = h.image_id WHERE h.image_id = ? AND " + counts
 	all, err := engine.QueryStrings(ctx, db.pool, query, imageID, "%"+registry.HoldName("", user))
@@ -215,7 +215,7 @@ func (db *DB) RemoveHolds(ctx context.Context, imageID string) (m image.Image, e
 // transaction has locked before it reads the holds. A renewed hold changes its own row, and a new one changes the version of the
 // record. So the caller must increment the version first if it deletes data.
 func (w *writer) removeEndedHolds(id string) (held bool) {
-	//mutate:false proxy/operations.TestHalfLoadedDatabaseDeletesNothing
+	//mutate:false proxy/images/operations.TestHalfLoadedDatabaseDeletesNothing
 	if w.lacksHolds() || w.lacksSettings() { // with this ended hold, the scrubber decides after the load
 		w.Exec(w.db.dialect.InsertIgnore()+" glimpse_holds (image_id, host, expires) VALUES (?, '', 0)", id)
 		return true

@@ -118,12 +118,12 @@ func (db *DB) update(ctx context.Context, op, id string, onlyTag *string, fn fun
 		if stored, err = w.changeImage(old, fn); err != nil {
 			return err
 		}
-		//mutate:delete proxy/keeping.TestRemovedCopyDoesNotComeBack
+		//mutate:delete proxy/services/keeping.TestRemovedCopyDoesNotComeBack
 		w.noteRemovedCopies(old.Image, stored)
 		// Only users remove the locations of an image with data. Their node may fail before it deletes the objects.
-		//mutate:true proxy/operations.TestOnlyRemovalByUserEndsUpload
+		//mutate:true proxy/images/operations.TestOnlyRemovalByUserEndsUpload
 		if stored.DeletedAt == nil && (old.Status == image.Active || old.Status == image.Deactivated) {
-			//mutate:delete proxy/operations.TestReaperDeletesCopyThatFailedNodeHasRemoved
+			//mutate:delete proxy/images/operations.TestReaperDeletesCopyThatFailedNodeHasRemoved
 			w.Fail(w.markRemoved(old, stored))
 		}
 		return check(w, old.Image, stored)
@@ -162,7 +162,7 @@ func (w *writer) changeImage(old *record, fn func(*image.Image) error) (image.Im
 // updateImage writes the changed columns. It fails if another program has changed the status.
 func (w *writer) updateImage(old *record, m image.Image) {
 	set, args := "updated_at = ?", []any{w.TimeText()}
-	//mutate:false proxy/auditing.TestAuditHashesWithinItsOwnRead
+	//mutate:false proxy/services/auditing.TestAuditHashesWithinItsOwnRead
 	if old.keepsTime {
 		set, args = "updated_at = updated_at", nil
 	}

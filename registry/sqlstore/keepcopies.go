@@ -157,7 +157,7 @@ func (db *DB) planImage(rules registry.KeepRules, m image.Image, f keepFacts) (k
 		switch i := slices.IndexFunc(jobs, func(j registry.CopyJob) bool { return j.Store == store }); {
 		case hasCopy(rules, m, store):
 			c.State = registry.RuleCopyPresent
-		//mutate:false proxy/keeping.TestRemovedCopyDoesNotComeBack
+		//mutate:false proxy/services/keeping.TestRemovedCopyDoesNotComeBack
 		case noted || f.removed[key]:
 			c.State = registry.RuleCopyRemoved
 		case i >= 0:

@@ -4,12 +4,12 @@ import (
 	"context"
 	"strings"
 
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // An operator can replace an object by one of the same size, and write the new hashes into the record. Usually the hash
-// that Glimpse has computed shows this; see proxy/origin. But old records have only a checksum, and some data is not
+// that Glimpse has computed shows this; see proxy/images/origin. But old records have only a checksum, and some data is not
 // hashed yet. For such locations, glimpse_location_checksum has the checksum with which they were pinned. With another
 // checksum, the pin and the hash count as missing, so the data gets a new cache key.
 

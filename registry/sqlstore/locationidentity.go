@@ -4,8 +4,8 @@ import (
 	"context"
 	"strings"
 
+	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
-	"glimpse/registry/pause"
 	"glimpse/registry/sqlstore/internal/engine"
 )
 

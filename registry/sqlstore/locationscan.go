@@ -86,7 +86,7 @@ func (db *DB) prepareScan(ctx context.Context) error {
 	isDue := func() bool {
 		scan := s.valid()
 		if !recorded.IsZero() {
-			//mutate:replace proxy/operations.TestSeriesKeepsObjectThatAnotherImageUses || scan.began.Before(recorded) =>
+			//mutate:replace proxy/images/operations.TestSeriesKeepsObjectThatAnotherImageUses || scan.began.Before(recorded) =>
 			return scan == nil || scan.began.Before(recorded)
 		}
 		return scan == nil && s.own.Load() >= ownScans && time.Since(time.Unix(s.began.Load(), 0)) < scanLifetime

@@ -119,7 +119,7 @@ func (db *DB) takeName(ctx context.Context, token string, name registry.PublicNa
 				return err
 			}
 		}
-		//mutate:replace proxy/operations.TestStalledUploadGetsNoName a.State != registry.UploadLive => false
+		//mutate:replace proxy/images/operations.TestStalledUploadGetsNoName a.State != registry.UploadLive => false
 		if old == nil || a.State != registry.UploadLive {
 			return errUploadOver()
 		}
@@ -155,7 +155,7 @@ func (o namedUpload) blocks(at image.Location, store string) bool {
 	}
 	// The URLs of two stores can be equal. If both uploads began under the name, the slower one would fail at its end.
 	isRival := o.name.state == nameReserved && o.State == registry.UploadLive && o.Store != store
-	//mutate:replace proxy/operations.TestNameRestsWhileAStalledNodeMayUseIt o.name.blocked => false
+	//mutate:replace proxy/images/operations.TestNameRestsWhileAStalledNodeMayUseIt o.name.blocked => false
 	return o.hasName(at) && (o.name.state == nameClaimed || o.name.blocked || isRival)
 }
 
@@ -221,7 +221,7 @@ func (w *writer) guardName(a lockedUpload, name nameRow, may registry.Disposal) 
 			o.name.state == nameOwned && o.State == registry.UploadStaged
 		return mayHaveObject && a.Location().IsTwin(image.Location{URL: o.name.URL})
 	}
-	//mutate:replace proxy/operations.TestLostObjectIsNotDeletedAfterItsNameWasClaimed others, => others[:0],
+	//mutate:replace proxy/images/operations.TestLostObjectIsNotDeletedAfterItsNameWasClaimed others, => others[:0],
 	if err != nil || slices.ContainsFunc(others, isWriting) {
 		return registry.KeepObject, err
 	}
@@ -238,7 +238,7 @@ func (w *writer) guardName(a lockedUpload, name nameRow, may registry.Disposal) 
 // guardClaim protects an object that a Glance writes, or has written, under the claimed name. The node compares the
 // identity too, but in Swift, a Glance could replace the object between this comparison and the deletion.
 func (w *writer) guardClaim(a lockedUpload, name nameRow, may registry.Disposal) (registry.Disposal, error) {
-	//mutate:false proxy/operations.TestUnacknowledgedObjectWaitsForGlance
+	//mutate:false proxy/images/operations.TestUnacknowledgedObjectWaitsForGlance
 	if !a.imageDeleted && w.isBeingWritten(a.ImageID) {
 		return registry.KeepObject, nil
 	}

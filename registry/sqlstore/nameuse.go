@@ -23,7 +23,7 @@ func (db *DB) NameUse(ctx context.Context, imageID string, at image.Location) (u
 				use.User, use.Until = user, until
 			}
 		}
-		//mutate:false proxy/consistency.TestObjectsThatAreBeingWrittenAreNotListed
+		//mutate:false proxy/services/consistency.TestObjectsThatAreBeingWrittenAreNotListed
 		if w.isBeingWritten(imageID) {
 			use.User = registry.NameOfWriter
 		}
@@ -37,7 +37,7 @@ func (db *DB) NameUse(ctx context.Context, imageID string, at image.Location) (u
 	}
 	// The locations are read last. If an upload completes in between, its location is found.
 	locations, err := db.queryLocations(ctx, "l.image_id = ? AND "+usedLocations, imageID)
-	//mutate:replace proxy/consistency.TestObjectsOfUnreadableLocationsAreNotListed isEncrypted(l.URL) || =>
+	//mutate:replace proxy/services/consistency.TestObjectsOfUnreadableLocationsAreNotListed isEncrypted(l.URL) || =>
 	mayName := func(l registry.ImageLocation) bool { return isEncrypted(l.URL) || l.MayShareObject(at) }
 	if slices.ContainsFunc(locations, mayName) {
 		use.User = registry.NameOfLocation
@@ -75,7 +75,7 @@ func (db *DB) DropLostLocation(ctx context.Context, imageID string, lost, good i
 		}
 		_, err = w.changeImage(old, func(m *image.Image) error {
 			m.Locations = slices.DeleteFunc(m.Locations, func(l image.Location) bool { return l.ID == lost.ID })
-			//mutate:false proxy/operations.TestLostLocationIsDroppedWithoutADeletion
+			//mutate:false proxy/images/operations.TestLostLocationIsDroppedWithoutADeletion
 			if !slices.ContainsFunc(m.Locations, func(l image.Location) bool { return l.ID == good.ID }) {
 				return image.Errorf(image.Conflict, "The locations of the image have changed meanwhile.")
 			}
@@ -87,7 +87,7 @@ func (db *DB) DropLostLocation(ctx context.Context, imageID string, lost, good i
 		uploads, err := db.uploadsOf(ctx, w, old.ID, registry.UploadDone)
 		for _, up := range uploads {
 			if up.Location().MayShareObject(lost) {
-				//mutate:replace proxy/operations.TestLostLocationIsDroppedWithoutADeletion UploadClean => UploadFailed
+				//mutate:replace proxy/images/operations.TestLostLocationIsDroppedWithoutADeletion UploadClean => UploadFailed
 				w.setUploadState(lockedUpload{Upload: up}, registry.UploadClean)
 			}
 		}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"glimpse/registry"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 	"glimpse/registry/sqlstore/internal/engine"
 )
 
@@ -27,7 +27,7 @@ type leftover struct {
 
 // conditionOf returns l.where with the time of the database in place of $now.
 func (db *DB) conditionOf(l leftover) string {
-	//mutate:replace proxy/operations.TestNameStaysBlockedForLateDeletion db.dialect.CurrentTime() => "9e18"
+	//mutate:replace proxy/images/operations.TestNameStaysBlockedForLateDeletion db.dialect.CurrentTime() => "9e18"
 	return strings.ReplaceAll(l.where, "$now", db.dialect.CurrentTime())
 }
 
@@ -113,7 +113,7 @@ func (db *DB) PurgeLeftovers(ctx context.Context, age time.Duration) (registry.R
 // forEachLeftover calls fn with up to purgeBatch keys at a time, in order. With DISTINCT, MariaDB reads the whole
 // table each time.
 func (db *DB) forEachLeftover(ctx context.Context, l leftover, before time.Time, fn func(keys []string) error) error {
-	//mutate:replace proxy/operations.TestHalfLoadedDatabaseDeletesNothing !loaded => !loaded && false
+	//mutate:replace proxy/images/operations.TestHalfLoadedDatabaseDeletesNothing !loaded => !loaded && false
 	if loaded, err := db.seemsLoaded(ctx, l.owner.table); err != nil || !loaded {
 		return err
 	}

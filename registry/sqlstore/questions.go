@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"glimpse/registry"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 	"glimpse/registry/sqlstore/internal/engine"
 )
 

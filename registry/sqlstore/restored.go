@@ -13,7 +13,7 @@ func (w *writer) adaptRecords(parts *backup.PartWriter, keepsCredentials bool) {
 	expires, changedHold := w.Now().Add(registry.HoldLife).UnixMicro(), backup.TransactionSize{Rows: 1, Bytes: 1000}
 	//mutate:delete TestHeldImageOutlivesPurgesAndRestores
 	parts.ExecInParts(changedHold, "UPDATE glimpse_holds SET expires = ? WHERE image_id <> ? AND expires <> ?", expires, holdsMark, expires)
-	//mutate:delete proxy/operations.TestRestoreKeepsTheObjectThatHasTheNameNow
+	//mutate:delete proxy/images/operations.TestRestoreKeepsTheObjectThatHasTheNameNow
 	w.forgetReusableNames(parts)
 	if keepsCredentials {
 		w.keepCredentials()
@@ -29,7 +29,7 @@ func (w *writer) adaptRecords(parts *backup.PartWriter, keepsCredentials bool) {
 // reaper may have deleted such an object, and a rename may have given the name to the only copy of the correct data. An upload
 // stays in the state failed for months if clones keep its object.
 func (w *writer) forgetReusableNames(parts *backup.PartWriter) {
-	//mutate:replace proxy/operations.TestRestoreKeepsTheObjectThatHasTheNameNow u.state = 'failed' OR =>
+	//mutate:replace proxy/images/operations.TestRestoreKeepsTheObjectThatHasTheNameNow u.state = 'failed' OR =>
 	isOverdue := "(u.state = 'failed' OR " + isReplacedObject + " AND u.lease_until < " + w.db.dialect.CurrentTime() + ")"
 	overdue, err := w.db.queryUploads(w.Ctx, w, "SELECT "+uploadColumns+" FROM glimpse_uploads u JOIN images i ON i.id = u.image_id"+
 		//mutate:replace TestRestoreAdaptsRecordsToTheTimeSinceTheBackup i.deleted = 0 AND =>

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
-	"glimpse/registry/pause"
 	"glimpse/registry/sqlstore/internal/engine"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/base/meter"
+	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
-	"glimpse/registry/meter"
-	"glimpse/registry/pause"
 	"glimpse/registry/sqlstore/internal/engine"
 )
 

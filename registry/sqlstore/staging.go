@@ -67,7 +67,7 @@ func (db *DB) CompleteStaging(ctx context.Context, token string, a registry.Acti
 		w.setUploadState(at, registry.UploadStaged)
 		w.Exec("UPDATE glimpse_staged SET content_key = ?, info = ? WHERE token = ?", a.Key, info, token)
 		// The upload may have reserved more storage than the data needs.
-		//mutate:delete proxy/operations.TestStagedDataCountsForQuota
+		//mutate:delete proxy/images/operations.TestStagedDataCountsForQuota
 		w.Exec("UPDATE glimpse_reservation SET bytes = ? WHERE token = ?", a.Size, token)
 		w.insertManifest(a.Key, a.Segments)
 		return err

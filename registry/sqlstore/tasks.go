@@ -153,7 +153,7 @@ func (db *DB) StartTask(ctx context.Context, r registry.TaskRun, hold bool, fn f
 		if err != nil {
 			return err
 		}
-		//mutate:delete proxy/importing.TestTaskOfGlanceFailsWithItsExpiredLock
+		//mutate:delete proxy/images/importing.TestTaskOfGlanceFailsWithItsExpiredLock
 		w.failPreempted(r.Preempted)
 		w.Exec("INSERT INTO tasks (id, type, status, owner, expires_at, created_at, updated_at, image_id, request_id, user_id, deleted) VALUES ("+engine.Placeholders(len(row.task))+", 0)", row.task...)
 		w.Exec("INSERT INTO task_info (task_id, input, result, message) VALUES (?, ?, ?, ?)", row.info...)
@@ -335,7 +335,7 @@ func (db *DB) EndTask(ctx context.Context, r registry.TaskRun, fn func(*registry
 			return err
 		}
 		if old != nil {
-			//mutate:delete proxy/importing.TestNodeCrashesAtEachStep
+			//mutate:delete proxy/images/importing.TestNodeCrashesAtEachStep
 			if err := w.markRemoved(old, stored); err != nil {
 				return err
 			}

@@ -102,7 +102,7 @@ func (w *writer) markForDeletion(imageID string, removed ...image.Location) (fou
 // markRemoved marks the uploads of all locations that a change has removed from the image.
 func (w *writer) markRemoved(old *record, m image.Image) error {
 	removed := slices.DeleteFunc(slices.Clone(old.Locations), func(l image.Location) bool {
-		//mutate:replace proxy/operations.TestOnlyRemovalByUserEndsUpload o.ID == l.ID => false
+		//mutate:replace proxy/images/operations.TestOnlyRemovalByUserEndsUpload o.ID == l.ID => false
 		stays := func(o image.Location) bool { return o.ID == l.ID || l.MayShareObject(o) }
 		return slices.ContainsFunc(m.Locations, stays)
 	})

@@ -125,7 +125,7 @@ func (db *DB) needsCleaning(within registry.StoreAccess) engine.Clause {
 	// Every node ends expired uploads, because their images wait. A replaced object is left to the nodes that can delete it:
 	// the unused permission of another node would block the name of the object for a day.
 	expired := fmt.Sprintf("u.state = 'live' AND u.lease_until < %s - %d", db.dialect.CurrentTime(), db.config.UploadLease.Microseconds())
-	//mutate:replace proxy/operations.TestReaperOfAnotherNodeDoesNotBlockTheName " AND NOT (" + isReplacedObject => " AND NOT (1 = 0"
+	//mutate:replace proxy/images/operations.TestReaperOfAnotherNodeDoesNotBlockTheName " AND NOT (" + isReplacedObject => " AND NOT (1 = 0"
 	onEveryNode := expired + " AND NOT (" + isReplacedObject + ")"
 	// The data of an image with the status pending_delete must stay, and that of an image that hosts hold.
 	ofDeletedImage := "(u.state = 'done' OR " + isReplacedObject + ") AND (i.id IS NULL OR i.deleted = 1 AND i.status <> 'pending_delete')" +

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 const configFile = "/etc/glimpse/glimpse.yaml"

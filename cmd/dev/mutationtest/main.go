@@ -8,7 +8,7 @@
 //	//mutate:replace TestName OLD => NEW   the text OLD in the next line becomes NEW
 //
 // The named test must fail with the change, and pass without it. A test that only hangs is listed apart, and does not fail the run.
-// For a test in another package, its folder precedes the name: proxy/operations.TestName. The
+// For a test in another package, its folder precedes the name: proxy/images/operations.TestName. The
 // name can have subtests, as for go test -run.
 //
 // One build contains all changes inside functions, and the environment variable MUTATION turns one of them on. So a test

@@ -5,19 +5,19 @@ import (
 	"net/netip"
 	"time"
 
-	"glimpse/proxy"
-	"glimpse/proxy/compression"
-	"glimpse/proxy/direct"
-	"glimpse/proxy/history"
-	"glimpse/proxy/identity"
-	"glimpse/proxy/importing"
-	"glimpse/proxy/importing/fetch"
-	"glimpse/proxy/importing/plugins"
-	"glimpse/proxy/links"
-	"glimpse/proxy/notifications"
-	"glimpse/registry/advice"
+	"glimpse/proxy/access/identity"
+	"glimpse/proxy/access/links"
+	"glimpse/proxy/api"
+	"glimpse/proxy/images/importing"
+	"glimpse/proxy/images/importing/fetch"
+	"glimpse/proxy/images/importing/plugins"
+	"glimpse/proxy/reports/history"
+	"glimpse/proxy/reports/notifications"
+	"glimpse/proxy/sending/compression"
+	"glimpse/proxy/sending/direct"
+	"glimpse/registry/base/advice"
+	"glimpse/registry/base/settings"
 	"glimpse/registry/image"
-	"glimpse/registry/settings"
 )
 
 // Config is the configuration of a node. The package settings explains the tags. The comment of a field describes its
@@ -71,7 +71,7 @@ type Secret = image.Secret
 type Keystone = identity.KeystoneConfig
 
 // CORS is declared in the package that uses its keys.
-type CORS = proxy.CORS
+type CORS = api.CORS
 
 // Node describes this node to the other nodes of its cluster.
 type Node struct {
@@ -120,7 +120,7 @@ type ListenTLS struct {
 
 // Limits protect the node from slow clients and too many connections, and control its shutdown.
 type Limits struct {
-	proxy.ClientLimits `yaml:",inline"`
+	api.ClientLimits `yaml:",inline"`
 	// bytes per second of image data that the node sends, to clients and to other nodes together; at least 64KiB. 0: no limit
 	SendRate Bytes `yaml:"send_rate" reload:"true"`
 	// after SIGTERM, the node still accepts connections for this time, while /readyz answers 503. Set it to the time that your
@@ -296,7 +296,7 @@ type Advertise struct {
 
 // API contains options of the Image API. They have the same names as in Glance.
 type API struct {
-	proxy.Options        `yaml:",inline"`
+	api.Options          `yaml:",inline"`
 	direct.Rules         `yaml:",inline"`
 	compression.Settings `yaml:",inline"`
 	ImageSizeCap         Bytes `yaml:"image_size_cap" default:"1TiB" min:"1"` // the largest size of an image

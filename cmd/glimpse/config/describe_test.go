@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"glimpse/registry/settings"
+	"glimpse/registry/base/settings"
 )
 
 func TestDescriptionContainsNoSecret(t *testing.T) {

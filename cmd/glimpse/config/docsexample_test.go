@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"glimpse/backends/open"
-	"glimpse/registry/settings"
+	"glimpse/registry/base/settings"
 )
 
 // exampleHeader begins glimpse.example.yaml.

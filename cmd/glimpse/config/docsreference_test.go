@@ -9,7 +9,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/open"
-	"glimpse/registry/settings"
+	"glimpse/registry/base/settings"
 )
 
 // referenceHeader begins docs/keys.md.

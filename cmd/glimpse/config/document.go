@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"glimpse/cmd/glimpse/yamlfile"
+	"glimpse/registry/base/yamlfile"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -52,7 +52,7 @@ func expand(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
 		return expand(n.Alias)
 	}
-	//mutate:replace cmd/glimpse/invitation.TestInvitationHasOnlyStoresOfItsZone n.Value} => n.Value, LineComment: n.LineComment}
+	//mutate:replace cmd/glimpse/setup/invitation.TestInvitationHasOnlyStoresOfItsZone n.Value} => n.Value, LineComment: n.LineComment}
 	plain := &yaml.Node{Kind: n.Kind, Style: n.Style, Tag: n.Tag, Value: n.Value}
 	var merged []*yaml.Node
 	for i := 0; i < len(n.Content); i++ {

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"glimpse/backends/open"
+	"glimpse/registry/base/secret"
+	"glimpse/registry/base/settings"
 	"glimpse/registry/image"
-	"glimpse/registry/secret"
-	"glimpse/registry/settings"
 
 	"go.yaml.in/yaml/v3"
 )

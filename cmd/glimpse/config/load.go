@@ -11,9 +11,9 @@ import (
 	"reflect"
 	"strings"
 
-	"glimpse/cmd/glimpse/yamlfile"
-	"glimpse/registry/advice"
-	"glimpse/registry/settings"
+	"glimpse/registry/base/advice"
+	"glimpse/registry/base/settings"
+	"glimpse/registry/base/yamlfile"
 	"glimpse/registry/sqlstore"
 
 	"go.yaml.in/yaml/v3"

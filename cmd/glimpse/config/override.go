@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"glimpse/backends/open"
-	"glimpse/cmd/glimpse/yamlfile"
-	"glimpse/registry/secret"
-	"glimpse/registry/settings"
+	"glimpse/registry/base/secret"
+	"glimpse/registry/base/settings"
+	"glimpse/registry/base/yamlfile"
 	"glimpse/registry/sqlstore"
 
 	"go.yaml.in/yaml/v3"

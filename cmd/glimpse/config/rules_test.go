@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"glimpse/registry/advice"
+	"glimpse/registry/base/advice"
 )
 
 const siteStore = "default_store: site\nstores: {site: {type: file, path: /a, keep: RULES}}\ncache: {warm: RULES}"

@@ -5,7 +5,7 @@ import (
 
 	"glimpse/backends/file"
 	"glimpse/backends/open"
-	"glimpse/registry/advice"
+	"glimpse/registry/base/advice"
 )
 
 // IsTemporary reports whether a store would keep images in one of TemporaryFolders.

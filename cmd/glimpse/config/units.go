@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"glimpse/registry/settings"
+	"glimpse/registry/base/settings"
 )
 
 // Bytes is a size in bytes.

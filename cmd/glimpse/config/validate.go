@@ -14,10 +14,10 @@ import (
 
 	"glimpse/backends/open"
 	"glimpse/cachestore/chunk"
-	"glimpse/proxy/direct"
-	"glimpse/proxy/notifications"
+	"glimpse/proxy/reports/notifications"
+	"glimpse/proxy/sending/direct"
+	"glimpse/registry/base/settings"
 	"glimpse/registry/image"
-	"glimpse/registry/settings"
 	"glimpse/registry/sqlstore"
 )
 

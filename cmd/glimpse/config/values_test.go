@@ -13,7 +13,7 @@ import (
 	"glimpse/backends/open"
 	"glimpse/backends/s3"
 	"glimpse/bench/testkit"
-	"glimpse/registry/settings"
+	"glimpse/registry/base/settings"
 
 	"go.yaml.in/yaml/v3"
 )

@@ -18,7 +18,7 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/proxy/operations"
+	"glimpse/proxy/images/operations"
 	"glimpse/registry/image"
 )
 

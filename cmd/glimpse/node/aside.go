@@ -8,12 +8,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/status"
-	"glimpse/proxy/origin"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/cmd/glimpse/ops/status"
+	"glimpse/proxy/images/origin"
 	"glimpse/proxy/upstream"
-	"glimpse/registry/ask"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/ask"
+	"glimpse/registry/base/pause"
 )
 
 const (

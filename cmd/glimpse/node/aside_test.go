@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/status"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/cmd/glimpse/ops/status"
 )
 
 // startFailingKeystone returns a switch for the failure, and the settings for a node.

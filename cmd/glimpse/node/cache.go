@@ -12,14 +12,14 @@ import (
 	"glimpse/cachestore/auditing"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
-	"glimpse/cachestore/vfs"
 	"glimpse/cluster"
 	"glimpse/cluster/rebalancing"
 	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/internal/memlimit"
-	"glimpse/cmd/glimpse/internal/opsapi"
+	"glimpse/cmd/glimpse/node/memlimit"
+	"glimpse/cmd/glimpse/ops/opsapi"
 	"glimpse/registry"
+	"glimpse/registry/base/vfs"
 	"glimpse/registry/periodic"
 )
 
@@ -65,7 +65,7 @@ func (n *Node) openCache(ctx context.Context, images imageData) (err error) {
 		VerifyOnce: c.Verify == "once", ReadAhead: c.ReadAhead, FetchStreams: c.FillStreams,
 		SpareStreams: images.SpareStreams, OwnFolder: images.Source,
 		Manifests: images.Manifests, OnFetched: images.OnFetched, OnWrongChunk: images.OnWrongChunk, FetchContext: n.tracer.FetchContext(), Log: n.log,
-		//mutate:replace cmd/glimpse.TestTransfersExplainDownloadsAndUploads n.trackFetches(images.StoreOf) => nil
+		//mutate:replace cmd/glimpse/commands.TestTransfersExplainDownloadsAndUploads n.trackFetches(images.StoreOf) => nil
 		TrackFetch: n.trackFetches(images.StoreOf),
 	})
 	if errors.Is(err, syscall.ENOTDIR) {

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"time"
 
-	"glimpse/cmd/glimpse/internal/opsapi"
-	"glimpse/proxy/caching"
+	"glimpse/cmd/glimpse/ops/opsapi"
+	"glimpse/proxy/services/caching"
 )
 
 // cacheCommands are the requests of glimpse cache that need the caches of all nodes.

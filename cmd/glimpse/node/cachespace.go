@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/ops/diagnosis"
 )
 
 // diskRoom is the space that the file system leaves the disk cache. The zero value means all of cache.disk.size.

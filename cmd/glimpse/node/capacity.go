@@ -6,8 +6,8 @@ import (
 	"glimpse/cluster"
 	"glimpse/cluster/capacity"
 	"glimpse/cluster/transport"
-	"glimpse/proxy/direct"
-	"glimpse/proxy/history"
+	"glimpse/proxy/reports/history"
+	"glimpse/proxy/sending/direct"
 
 	"github.com/prometheus/client_golang/prometheus"
 )

@@ -16,16 +16,16 @@ import (
 	"glimpse/cluster/ca"
 	"glimpse/cluster/membership"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/doctor"
-	"glimpse/cmd/glimpse/internal/datadir"
-	"glimpse/cmd/glimpse/internal/listen"
-	"glimpse/cmd/glimpse/internal/memlimit"
-	"glimpse/cmd/glimpse/internal/policyfiles"
-	"glimpse/cmd/glimpse/internal/storage"
-	"glimpse/proxy/importing/plugins"
+	"glimpse/cmd/glimpse/config/datadir"
+	"glimpse/cmd/glimpse/config/policyfiles"
+	"glimpse/cmd/glimpse/node/listen"
+	"glimpse/cmd/glimpse/node/memlimit"
+	"glimpse/cmd/glimpse/node/storage"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/cmd/glimpse/ops/doctor"
+	"glimpse/proxy/images/importing/plugins"
 	"glimpse/proxy/upstream"
-	"glimpse/registry/pemfile"
+	"glimpse/registry/base/pemfile"
 	"glimpse/registry/sqlstore"
 )
 
@@ -149,7 +149,7 @@ func checkAuth(ctx context.Context, c config.Config) error {
 }
 
 func checkUpstream(ctx context.Context, c config.Config, log *slog.Logger) error {
-	//mutate:replace cmd/glimpse.TestCheckLeavesDataFolderAsItIs "" => filepath.Join(c.DataDir, "upstream-images")
+	//mutate:replace cmd/glimpse/commands.TestCheckLeavesDataFolderAsItIs "" => filepath.Join(c.DataDir, "upstream-images")
 	u, err := openUpstream(c, upstream.Config{NodeID: "check", Geometry: chunk.DefaultGeometry, Folder: "", Log: log})
 	if err != nil {
 		return err

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
-	"glimpse/proxy/origin/origintest"
+	"glimpse/proxy/images/origin/origintest"
 )
 
 func TestHypervisorCopiesWithoutReadingAStore(t *testing.T) {

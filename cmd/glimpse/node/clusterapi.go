@@ -8,8 +8,8 @@ import (
 	"net/http"
 	"time"
 
-	"glimpse/cmd/glimpse/internal/opsapi"
-	"glimpse/cmd/glimpse/status"
+	"glimpse/cmd/glimpse/ops/opsapi"
+	"glimpse/cmd/glimpse/ops/status"
 )
 
 func newStats(r status.NodeReport) *opsapi.Stats {

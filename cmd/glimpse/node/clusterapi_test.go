@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"glimpse/cmd/glimpse/internal/opsapi"
+	"glimpse/cmd/glimpse/ops/opsapi"
 )
 
 func TestOperatorCommandsRefuseInvalidRequests(t *testing.T) {

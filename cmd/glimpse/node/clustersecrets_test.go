@@ -13,7 +13,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cluster/ca"
 	"glimpse/cluster/membership"
-	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/config/datadir"
 )
 
 func TestConfiguredSecretsProtectConnectionsBetweenNodes(t *testing.T) {

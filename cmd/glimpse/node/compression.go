@@ -5,8 +5,8 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster/transport"
-	"glimpse/proxy/compression"
-	"glimpse/proxy/tally"
+	"glimpse/proxy/reports/tally"
+	"glimpse/proxy/sending/compression"
 
 	"github.com/prometheus/client_golang/prometheus"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/disk"
-	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/config/datadir"
 )
 
 const stopPatience = 2 * time.Second // for each step of the stop, while the data folder is silent

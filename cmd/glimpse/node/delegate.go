@@ -11,7 +11,7 @@ import (
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/internal/storage"
+	"glimpse/cmd/glimpse/node/storage"
 	"glimpse/registry"
 	"glimpse/registry/delegate"
 )

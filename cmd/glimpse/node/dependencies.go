@@ -5,11 +5,11 @@ import (
 	"time"
 
 	"glimpse/backends"
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/proxy/identity"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/proxy/access/identity"
 	"glimpse/proxy/upstream"
-	"glimpse/registry/dial"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/dial"
+	"glimpse/registry/base/pause"
 )
 
 // A node without requests asks Keystone after these times. With direct downloads, the clients of other nodes depend on the result.

@@ -10,10 +10,10 @@ import (
 
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/internal/opsapi"
-	"glimpse/cmd/glimpse/status"
-	"glimpse/registry/ask"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/cmd/glimpse/ops/opsapi"
+	"glimpse/cmd/glimpse/ops/status"
+	"glimpse/registry/base/ask"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 
 	"glimpse/backends/file"
 	"glimpse/bench/testkit"
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/internal/opsapi"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/cmd/glimpse/ops/opsapi"
 )
 
 func (r *testNode) diagnose() diagnosis.Result {

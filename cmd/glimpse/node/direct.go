@@ -13,11 +13,11 @@ import (
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/internal/datadir"
-	"glimpse/cmd/glimpse/internal/listen"
-	"glimpse/cmd/glimpse/internal/opsapi"
-	"glimpse/proxy/direct"
-	"glimpse/proxy/tally"
+	"glimpse/cmd/glimpse/config/datadir"
+	"glimpse/cmd/glimpse/node/listen"
+	"glimpse/cmd/glimpse/ops/opsapi"
+	"glimpse/proxy/reports/tally"
+	"glimpse/proxy/sending/direct"
 
 	"github.com/prometheus/client_golang/prometheus"
 )

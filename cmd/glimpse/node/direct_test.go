@@ -6,7 +6,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/proxy/direct"
+	"glimpse/proxy/sending/direct"
 )
 
 func TestClientsGetAddressesOfListeners(t *testing.T) {

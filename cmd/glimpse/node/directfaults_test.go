@@ -12,10 +12,10 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/cmd/glimpse/internal/datadir"
-	"glimpse/cmd/glimpse/internal/opsapi"
-	"glimpse/cmd/glimpse/status"
-	"glimpse/registry/pemfile"
+	"glimpse/cmd/glimpse/config/datadir"
+	"glimpse/cmd/glimpse/ops/opsapi"
+	"glimpse/cmd/glimpse/ops/status"
+	"glimpse/registry/base/pemfile"
 )
 
 // boot downloads a file through the load balancer, as a hypervisor with this CA. It returns who has sent the data, or "nobody".

@@ -14,7 +14,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/registry/pemfile"
+	"glimpse/registry/base/pemfile"
 )
 
 func TestLostLargePacketsFailNoDownloadOfNova(t *testing.T) {

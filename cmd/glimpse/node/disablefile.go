@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/cachestore/vfs/gate"
+	"glimpse/registry/base/vfs/gate"
 )
 
 // disableFileTimeout is shorter than the timeouts of health checks.

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"glimpse/cmd/glimpse/doctor"
-	"glimpse/cmd/glimpse/internal/opsapi"
-	"glimpse/cmd/glimpse/internal/storage"
+	"glimpse/cmd/glimpse/node/storage"
+	"glimpse/cmd/glimpse/ops/doctor"
+	"glimpse/cmd/glimpse/ops/opsapi"
 )
 
 func (s *imageService) openDoctor(context.Context) error {

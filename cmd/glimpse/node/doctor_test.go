@@ -18,10 +18,10 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/doctor"
-	"glimpse/cmd/glimpse/internal/opsapi"
-	"glimpse/cmd/glimpse/internal/storage"
+	"glimpse/cmd/glimpse/node/storage"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/cmd/glimpse/ops/doctor"
+	"glimpse/cmd/glimpse/ops/opsapi"
 	"glimpse/registry/sqlstore/sqltest"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
-	"glimpse/cmd/glimpse/doctor"
-	"glimpse/cmd/glimpse/internal/storage"
+	"glimpse/cmd/glimpse/node/storage"
+	"glimpse/cmd/glimpse/ops/doctor"
 )
 
 func doctorMember(m placement.Node) doctor.Member {

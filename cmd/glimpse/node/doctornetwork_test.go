@@ -11,8 +11,8 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/cmd/glimpse/doctor"
-	"glimpse/cmd/glimpse/internal/opsapi"
+	"glimpse/cmd/glimpse/ops/doctor"
+	"glimpse/cmd/glimpse/ops/opsapi"
 )
 
 // forwardTCP returns an address that passes on only TCP, like a published port of a container.

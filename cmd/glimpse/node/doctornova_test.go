@@ -12,9 +12,9 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/doctor"
-	"glimpse/proxy/direct"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/cmd/glimpse/ops/doctor"
+	"glimpse/proxy/sending/direct"
 )
 
 // balance starts a load balancer that asks the nodes in turn, and sets these headers.

@@ -9,14 +9,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/internal/datadir"
-	"glimpse/cmd/glimpse/status"
-	"glimpse/proxy/identity"
+	"glimpse/cmd/glimpse/config/datadir"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/cmd/glimpse/ops/status"
+	"glimpse/proxy/access/identity"
 	"glimpse/proxy/upstream"
-	"glimpse/registry/ask"
-	"glimpse/registry/pause"
-	"glimpse/registry/secret"
+	"glimpse/registry/base/ask"
+	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/ops/diagnosis"
 )
 
 // The test is not parallel, because it changes the catalog.

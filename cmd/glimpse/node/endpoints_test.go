@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
-	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/ops/diagnosis"
 )
 
 // entrance is a load balancer, and a Keystone whose catalog has the URL in listed.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/internal/listen"
+	"glimpse/cmd/glimpse/node/listen"
+	"glimpse/cmd/glimpse/ops/diagnosis"
 
 	"github.com/prometheus/client_golang/prometheus"
 )

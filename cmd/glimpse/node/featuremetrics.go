@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"glimpse/cmd/glimpse/status"
-	"glimpse/proxy/tally"
+	"glimpse/cmd/glimpse/ops/status"
+	"glimpse/proxy/reports/tally"
 
 	"github.com/prometheus/client_golang/prometheus"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
-	"glimpse/proxy/tally"
+	"glimpse/proxy/reports/tally"
 )
 
 // featureSeries starts a node with given counts, and returns it with the series of these counts.

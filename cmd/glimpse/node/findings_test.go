@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/doctor"
-	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/config/datadir"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/cmd/glimpse/ops/doctor"
 )
 
 // TestClonedMachineIsNamedAndCanJoin follows the remedy.

@@ -14,7 +14,7 @@ import (
 	"glimpse/cluster/rebalancing"
 	"glimpse/cluster/roster"
 	"glimpse/registry"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 	"glimpse/registry/periodic"
 )
 

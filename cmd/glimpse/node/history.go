@@ -10,13 +10,13 @@ import (
 	"sync"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs"
 	"glimpse/cluster/transport"
-	"glimpse/cmd/glimpse/internal/activity"
-	"glimpse/cmd/glimpse/internal/opsapi"
-	"glimpse/proxy/history"
+	"glimpse/cmd/glimpse/ops/activity"
+	"glimpse/cmd/glimpse/ops/opsapi"
+	"glimpse/proxy/reports/history"
+	"glimpse/registry/base/meter"
+	"glimpse/registry/base/vfs"
 	"glimpse/registry/image"
-	"glimpse/registry/meter"
 )
 
 // openHistory comes early, so that the history ends after the last transfer.

@@ -10,22 +10,22 @@ import (
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/internal/storage"
-	"glimpse/proxy"
-	"glimpse/proxy/auditing"
-	"glimpse/proxy/caching"
-	"glimpse/proxy/hashing"
-	"glimpse/proxy/identity"
-	"glimpse/proxy/operations"
-	"glimpse/proxy/origin"
-	"glimpse/proxy/spool"
+	"glimpse/cmd/glimpse/node/storage"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/proxy/access/identity"
+	"glimpse/proxy/api"
+	"glimpse/proxy/images/hashing"
+	"glimpse/proxy/images/hashing/spool"
+	"glimpse/proxy/images/operations"
+	"glimpse/proxy/images/origin"
+	"glimpse/proxy/services/auditing"
+	"glimpse/proxy/services/caching"
 	"glimpse/proxy/upstream"
 	"glimpse/registry"
+	"glimpse/registry/base/vfs"
 	"glimpse/registry/image"
 	"glimpse/registry/periodic"
 )
@@ -45,7 +45,7 @@ type imageService struct {
 	operations *operations.Service
 	admin      *storage.Admin // the same operations, for glimpse doctor
 	caching    *caching.Service
-	deleteKey  func(context.Context, uuid.UUID, image.Secret) error // see proxy.Config
+	deleteKey  func(context.Context, uuid.UUID, image.Secret) error // see api.Config
 }
 
 func (s *imageService) openRecords(context.Context) error {
@@ -230,7 +230,7 @@ func (s *imageService) openAPI(ctx context.Context) error {
 		//mutate:delete cmd/tests/systest.TestOtherNodeRefusesRestOfRefusedUpload
 		api.Peers = upstreamPeers{s.cluster}
 	}
-	if s.proxy, err = proxy.New(api); err != nil {
+	if s.proxy, err = api.New(api); err != nil {
 		return err
 	}
 	s.cluster.handle(transport.CallUpstream, s.proxy.Answer)

@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/config"
-	"glimpse/proxy/identity"
-	"glimpse/proxy/importing"
-	"glimpse/proxy/importing/fetch"
-	"glimpse/proxy/importing/plugins"
-	"glimpse/proxy/importing/remote"
-	"glimpse/registry/dial"
+	"glimpse/proxy/access/identity"
+	"glimpse/proxy/images/importing"
+	"glimpse/proxy/images/importing/fetch"
+	"glimpse/proxy/images/importing/plugins"
+	"glimpse/proxy/images/importing/remote"
+	"glimpse/registry/base/dial"
 
 	"github.com/prometheus/client_golang/prometheus"
 )

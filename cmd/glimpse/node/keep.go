@@ -7,10 +7,10 @@ import (
 	"slices"
 
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/internal/policyfiles"
-	"glimpse/cmd/glimpse/internal/storage"
-	"glimpse/proxy/keeping"
-	"glimpse/proxy/policy"
+	"glimpse/cmd/glimpse/config/policyfiles"
+	"glimpse/cmd/glimpse/node/storage"
+	"glimpse/proxy/access/policy"
+	"glimpse/proxy/services/keeping"
 	"glimpse/registry"
 	"glimpse/registry/image"
 

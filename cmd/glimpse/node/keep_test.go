@@ -10,7 +10,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/proxy/origin/origintest"
+	"glimpse/proxy/images/origin/origintest"
 	"glimpse/registry"
 )
 

@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/internal/storage"
-	"glimpse/registry/pause"
+	"glimpse/cmd/glimpse/node/storage"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/registry/base/pause"
 	"glimpse/registry/sqlstore"
 )
 

@@ -8,8 +8,8 @@ import (
 	"glimpse/cachestore"
 	"glimpse/cachestore/disk"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/internal/memlimit"
-	"glimpse/proxy/operations"
+	"glimpse/cmd/glimpse/node/memlimit"
+	"glimpse/proxy/images/operations"
 )
 
 // applyMemoryPlan sets the size of the memory cache and the limit of the heap, which contains the index of the disk cache.

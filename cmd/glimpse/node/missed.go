@@ -13,8 +13,8 @@ import (
 	"glimpse/cluster/placement"
 	"glimpse/cluster/roster"
 	"glimpse/cluster/transport"
-	"glimpse/cmd/glimpse/internal/opsapi"
-	"glimpse/cmd/glimpse/status"
+	"glimpse/cmd/glimpse/ops/opsapi"
+	"glimpse/cmd/glimpse/ops/status"
 
 	"github.com/prometheus/client_golang/prometheus"
 )

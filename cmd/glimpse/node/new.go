@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/internal/datadir"
-	"glimpse/cmd/glimpse/internal/listen"
-	"glimpse/cmd/glimpse/internal/memlimit"
-	"glimpse/cmd/glimpse/internal/storage"
-	"glimpse/cmd/glimpse/tracing"
-	"glimpse/registry/pause"
+	"glimpse/cmd/glimpse/config/datadir"
+	"glimpse/cmd/glimpse/node/listen"
+	"glimpse/cmd/glimpse/node/memlimit"
+	"glimpse/cmd/glimpse/node/storage"
+	"glimpse/cmd/glimpse/node/tracing"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/registry/base/pause"
 	"glimpse/registry/periodic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -110,7 +110,7 @@ func (n *Node) openFolder(ctx context.Context) error {
 	if err := datadir.RemoveTempFiles(c.DataDir); err != nil {
 		return err
 	}
-	//mutate:replace cmd/glimpse.TestInviteNoticesTrialOutsideOfTheFile datadir.MarkTrial(c) => error(nil)
+	//mutate:replace cmd/glimpse/commands.TestInviteNoticesTrialOutsideOfTheFile datadir.MarkTrial(c) => error(nil)
 	if err := datadir.MarkTrial(c); err != nil {
 		return fmt.Errorf("data_dir: %w", err)
 	}
@@ -135,7 +135,7 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 	if n.notifier.targets, err = openTargets(c.Notifications); err != nil {
 		return err
 	}
-	//mutate:replace cmd/glimpse.TestRestoredCopyDeletesNothingBeforeClaim , n.joinOwners =>
+	//mutate:replace cmd/glimpse/commands.TestRestoredCopyDeletesNothingBeforeClaim , n.joinOwners =>
 	if err := n.waitForDatabase(ctx, n.openDatabase, n.joinOwners); err != nil {
 		return err
 	}

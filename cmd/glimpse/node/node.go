@@ -14,22 +14,22 @@ import (
 	"glimpse/cachestore/auditing"
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/internal/activity"
-	"glimpse/cmd/glimpse/internal/listen"
-	"glimpse/cmd/glimpse/internal/policyfiles"
-	"glimpse/cmd/glimpse/internal/storage"
-	"glimpse/cmd/glimpse/status"
-	"glimpse/cmd/glimpse/tracing"
-	"glimpse/proxy"
-	"glimpse/proxy/delivery"
-	"glimpse/proxy/hostreport"
-	"glimpse/proxy/imageschema"
-	"glimpse/proxy/importing"
-	"glimpse/proxy/keeping"
+	"glimpse/cmd/glimpse/config/policyfiles"
+	"glimpse/cmd/glimpse/node/listen"
+	"glimpse/cmd/glimpse/node/storage"
+	"glimpse/cmd/glimpse/node/tracing"
+	"glimpse/cmd/glimpse/ops/activity"
+	"glimpse/cmd/glimpse/ops/status"
+	"glimpse/proxy/api"
+	"glimpse/proxy/api/imageschema"
+	"glimpse/proxy/images/importing"
+	"glimpse/proxy/reports/hostreport"
+	"glimpse/proxy/sending/delivery"
+	"glimpse/proxy/services/keeping"
 	"glimpse/registry"
+	"glimpse/registry/base/pause"
 	"glimpse/registry/delegate"
 	"glimpse/registry/offline"
-	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
 	"glimpse/registry/sqlstore"
 
@@ -74,7 +74,7 @@ type Node struct {
 	api, tls    net.Listener
 	toClients   *delivery.Tracker   // of api and tls
 	tlsCert     *listen.Certificate // certificate of the listener tls
-	proxy       *proxy.Server
+	proxy       *api.Server
 	policy      *policyfiles.Rules
 	imageSchema *imageschema.Properties // nil: the node has no database
 	direct      directDownloads

@@ -10,18 +10,18 @@ import (
 
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/internal/storage"
-	"glimpse/proxy"
+	"glimpse/cmd/glimpse/node/storage"
+	"glimpse/proxy/api"
 )
 
 // nodeLister returns a function that describes this node and the other nodes that serve images.
-func nodeLister(cl *clusterNode, c config.Config, id string) func() (proxy.Node, []proxy.Node) {
-	return func() (proxy.Node, []proxy.Node) {
+func nodeLister(cl *clusterNode, c config.Config, id string) func() (api.Node, []api.Node) {
+	return func() (api.Node, []api.Node) {
 		if cl == nil {
-			return proxy.Node{ID: id, Zone: c.Node.Zone, API: cmp.Or(c.Cluster.Advertise.API, advertisedAddress(c.Listen.API)), State: placement.Ready.String()}, nil
+			return api.Node{ID: id, Zone: c.Node.Zone, API: cmp.Or(c.Cluster.Advertise.API, advertisedAddress(c.Listen.API)), State: placement.Ready.String()}, nil
 		}
 		self := cl.members.Self()
-		var others []proxy.Node
+		var others []api.Node
 		for _, n := range cl.members.Placement().Nodes() {
 			if n.ID == self.ID || n.Role != placement.Member || n.State != placement.Ready || n.API == "" {
 				continue
@@ -34,8 +34,8 @@ func nodeLister(cl *clusterNode, c config.Config, id string) func() (proxy.Node,
 	}
 }
 
-func toAPINode(n placement.Node) proxy.Node {
-	return proxy.Node{ID: n.ID, Zone: n.Zone, API: n.API, State: n.State.String(), Edge: n.Edge}
+func toAPINode(n placement.Node) api.Node {
+	return api.Node{ID: n.ID, Zone: n.Zone, API: n.API, State: n.State.String(), Edge: n.Edge}
 }
 
 // apiAddress returns a function for the address of this node's Image API.

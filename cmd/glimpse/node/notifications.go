@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/internal/storage"
-	"glimpse/proxy/identity"
-	"glimpse/proxy/notifications"
+	"glimpse/cmd/glimpse/node/storage"
+	"glimpse/proxy/access/identity"
+	"glimpse/proxy/reports/notifications"
 	"glimpse/registry"
-	"glimpse/registry/dial"
-	"glimpse/registry/pemfile"
+	"glimpse/registry/base/dial"
+	"glimpse/registry/base/pemfile"
 	"glimpse/registry/periodic"
 )
 

@@ -11,15 +11,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/cachestore/vfs"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/internal/datadir"
-	"glimpse/cmd/glimpse/internal/storage"
-	"glimpse/proxy/origin"
+	"glimpse/cmd/glimpse/config/datadir"
+	"glimpse/cmd/glimpse/node/storage"
+	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/pause"
+	"glimpse/registry/base/vfs"
 	"glimpse/registry/image"
 	"glimpse/registry/offline"
-	"glimpse/registry/pause"
 	"glimpse/registry/sqlstore"
 )
 

@@ -21,7 +21,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/registry"
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 	"glimpse/registry/sqlstore"
 	"glimpse/registry/sqlstore/sqltest"
 )

@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"glimpse/cluster/placement"
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/internal/storage"
-	"glimpse/proxy/consistency"
-	"glimpse/proxy/origin"
-	"glimpse/registry/advice"
-	"glimpse/registry/pause"
+	"glimpse/cmd/glimpse/node/storage"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/proxy/images/origin"
+	"glimpse/proxy/services/consistency"
+	"glimpse/registry/base/advice"
+	"glimpse/registry/base/pause"
 )
 
 const (

@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/internal/listen"
-	"glimpse/cmd/glimpse/internal/memlimit"
-	"glimpse/proxy/delivery"
-	"glimpse/registry/pause"
+	"glimpse/cmd/glimpse/node/listen"
+	"glimpse/cmd/glimpse/node/memlimit"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/proxy/sending/delivery"
+	"glimpse/registry/base/pause"
 
 	"golang.org/x/time/rate"
 )

@@ -17,14 +17,14 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/internal/listen"
-	"glimpse/cmd/glimpse/unixsocket"
-	"glimpse/proxy"
-	"glimpse/proxy/identity"
-	"glimpse/proxy/origin"
-	"glimpse/registry/dial"
-	"glimpse/registry/loopback"
+	"glimpse/cmd/glimpse/node/listen"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/proxy/access/identity"
+	"glimpse/proxy/api"
+	"glimpse/proxy/images/origin"
+	"glimpse/registry/base/dial"
+	"glimpse/registry/base/loopback"
+	"glimpse/registry/base/unixsocket"
 	"glimpse/registry/periodic"
 	"glimpse/registry/sqlstore"
 
@@ -69,7 +69,7 @@ func newOpsServer(ctx context.Context, c config.Config, reg *prometheus.Registry
 // onlyOperators refuses other accounts and web pages, because the operator API has secrets and accepts commands.
 // Metrics and health checks are public. A Unix socket and TLS have admitted only operators, and browsers can't
 // connect to them.
-func onlyOperators(hosts proxy.HostGuard, accounts *loopback.Guard, next http.Handler) http.Handler {
+func onlyOperators(hosts api.HostGuard, accounts *loopback.Guard, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 		isPublic := slices.Contains([]string{"/metrics", "/livez", "/healthz", "/readyz"}, r.URL.Path)

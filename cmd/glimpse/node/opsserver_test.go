@@ -13,7 +13,7 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/internal/opsapi"
+	"glimpse/cmd/glimpse/ops/opsapi"
 
 	"github.com/prometheus/client_golang/prometheus"
 )

@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"sync/atomic"
 
-	"glimpse/cmd/glimpse/internal/opsapi"
+	"glimpse/cmd/glimpse/ops/opsapi"
 	"glimpse/registry"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 	"glimpse/registry/periodic"
 )
 

@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/internal/activity"
-	"glimpse/proxy/history"
+	"glimpse/cmd/glimpse/ops/activity"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/proxy/reports/history"
+	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
-	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -118,7 +118,7 @@ func (n *Node) findDeleted(ctx context.Context) func(id string) bool {
 	q := history.Query{Since: time.Now().Add(-time.Minute), Limit: history.MaxResults}
 	changes, _ := n.activity.SearchChanges(ctx, q)
 	return func(id string) bool {
-		//mutate:replace cmd/glimpse.TestDeletionEndsFailuresInFrontOfAnotherService "delete" => ""
+		//mutate:replace cmd/glimpse/commands.TestDeletionEndsFailuresInFrontOfAnotherService "delete" => ""
 		isDeletion := func(c activity.Change) bool { return c.Action == "delete" && c.Image == id }
 		return slices.ContainsFunc(changes, isDeletion)
 	}
@@ -160,7 +160,7 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 	if isKnown := s.ExplainsFailures(); p.hadFault.Swap(isKnown) && !isKnown {
 		n.activity.History.Explain()
 	}
-	//mutate:delete cmd/glimpse.TestOnlyFaultsOfServiceTurnStatusFromGreen
+	//mutate:delete cmd/glimpse/commands.TestOnlyFaultsOfServiceTurnStatusFromGreen
 	s.TransfersFail = n.activity.History.Failing()
 	s.OftenForwarded = n.activity.History.OftenForwarded()
 	s.RecordsTimeOut = n.activity.History.RecordsTimeOut()

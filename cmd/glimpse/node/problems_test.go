@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
-	"glimpse/proxy/history"
+	"glimpse/proxy/reports/history"
 )
 
 func TestExpiringCertificatesAreReportedAndPreventNoStart(t *testing.T) {

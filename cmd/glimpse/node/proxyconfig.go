@@ -13,34 +13,34 @@ import (
 	"slices"
 
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/internal/policyfiles"
-	"glimpse/cmd/glimpse/yamlfile"
-	"glimpse/proxy"
-	"glimpse/proxy/identity"
-	"glimpse/proxy/imageschema"
-	"glimpse/proxy/links"
-	"glimpse/proxy/quota"
-	"glimpse/proxy/signature"
+	"glimpse/cmd/glimpse/config/policyfiles"
+	"glimpse/proxy/access/identity"
+	"glimpse/proxy/access/links"
+	"glimpse/proxy/access/quota"
+	"glimpse/proxy/api"
+	"glimpse/proxy/api/imageschema"
+	"glimpse/proxy/images/signature"
 	"glimpse/proxy/upstream"
 	"glimpse/registry"
+	"glimpse/registry/base/yamlfile"
 )
 
 // newAPIConfig returns the settings of the Image API that all nodes have.
-func (n *Node) newAPIConfig(ctx context.Context, auth identity.Authenticator) (proxy.Config, error) {
+func (n *Node) newAPIConfig(ctx context.Context, auth identity.Authenticator) (api.Config, error) {
 	n.onClose(func(context.Context) error { return auth.Close() })
 	c := n.config
 	var err error
 	if n.policy, err = policyfiles.Open(c, n.log); n.policy == nil {
-		return proxy.Config{}, err
+		return api.Config{}, err
 	}
 	if err != nil {
 		n.log.ErrorContext(ctx, "some policy rules have mistakes: the node refuses every request that needs them or a rule that refers to them. Correct the files; no restart is necessary", "error", err)
 	}
 	if err := n.openCompression(); err != nil {
-		return proxy.Config{}, err
+		return api.Config{}, err
 	}
 	n.notifier = newNotifier(c, n.notifier.targets, n.db, n.id, n.metrics, n.log)
-	return proxy.Config{
+	return api.Config{
 		Auth: n.tracer.Authenticator(auth), Policy: n.policy.Engine,
 		Options: c.API.Options, ClientLimits: c.Limits.ClientLimits, SendRate: &n.sendRate, CORS: c.CORS,
 		MaxLists: min(max(1, c.Registry.MaxOpenConns/2), 8), // lists need much memory, and the other connections serve single records
@@ -176,7 +176,7 @@ func openKeyManager(c config.Config, log *slog.Logger) (*signature.Barbican, err
 }
 
 // newHostGuard knows all names of this node in the configuration.
-func newHostGuard(c config.Config) proxy.HostGuard {
+func newHostGuard(c config.Config) api.HostGuard {
 	names := append([]string{c.NodeName()}, c.Listen.AllowedHosts...)
 	if host, err := os.Hostname(); err == nil {
 		names = append(names, host)
@@ -189,11 +189,11 @@ func newHostGuard(c config.Config) proxy.HostGuard {
 			names = append(names, host)
 		}
 	}
-	return proxy.HostGuard{Names: names}
+	return api.HostGuard{Names: names}
 }
 
 // apiHostGuard returns nil if callers need a token. A node in front of another service forwards requests without one too.
-func apiHostGuard(c config.Config) *proxy.HostGuard {
+func apiHostGuard(c config.Config) *api.HostGuard {
 	if c.Auth.Mode == "keystone" && c.Registry.Upstream == "" {
 		return nil
 	}

@@ -7,7 +7,7 @@ import (
 
 	"glimpse/cluster"
 	"glimpse/cluster/transport"
-	"glimpse/registry/ask"
+	"glimpse/registry/base/ask"
 )
 
 // questions has the functions that answer other nodes, by topic. The steps of New fill it before the node joins the cluster.

@@ -16,7 +16,7 @@ import (
 	"uuid"
 
 	"glimpse/bench/testkit"
-	"glimpse/cmd/glimpse/internal/listen"
+	"glimpse/cmd/glimpse/node/listen"
 	"glimpse/registry/image"
 )
 

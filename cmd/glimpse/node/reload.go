@@ -13,11 +13,11 @@ import (
 	"glimpse/backends/open"
 	"glimpse/cluster/membership"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/internal/listen"
-	"glimpse/cmd/glimpse/internal/storage"
-	"glimpse/cmd/glimpse/reload"
-	"glimpse/proxy/quota"
+	"glimpse/cmd/glimpse/node/listen"
+	"glimpse/cmd/glimpse/node/reload"
+	"glimpse/cmd/glimpse/node/storage"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/proxy/access/quota"
 	"glimpse/registry/sqlstore"
 )
 

@@ -12,7 +12,7 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/proxy/policy"
+	"glimpse/proxy/access/policy"
 	"glimpse/registry/periodic"
 )
 

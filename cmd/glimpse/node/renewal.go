@@ -14,10 +14,10 @@ import (
 
 	"glimpse/cluster"
 	"glimpse/cluster/ca"
-	"glimpse/cmd/glimpse/internal/activity"
-	"glimpse/cmd/glimpse/internal/datadir"
-	"glimpse/cmd/glimpse/internal/opsapi"
-	"glimpse/registry/ask"
+	"glimpse/cmd/glimpse/config/datadir"
+	"glimpse/cmd/glimpse/ops/activity"
+	"glimpse/cmd/glimpse/ops/opsapi"
+	"glimpse/registry/base/ask"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/proxy/operations"
+	"glimpse/proxy/images/operations"
 	"glimpse/registry"
 )
 

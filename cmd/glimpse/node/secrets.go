@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/internal/storage"
-	"glimpse/registry/dial"
-	"glimpse/registry/pause"
+	"glimpse/cmd/glimpse/node/storage"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/registry/base/dial"
+	"glimpse/registry/base/pause"
 )
 
 const (

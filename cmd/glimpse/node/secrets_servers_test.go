@@ -11,7 +11,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/cmd/glimpse/reload"
+	"glimpse/cmd/glimpse/node/reload"
 )
 
 func TestNodeKeepsWorkingSecretUntilServerRefusesIt(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 )
 
 func TestNewSecretWaitsUntilItsServerAcceptsIt(t *testing.T) {

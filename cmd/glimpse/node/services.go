@@ -11,9 +11,9 @@ import (
 
 	"glimpse/cachestore/auditing"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/internal/opsapi"
-	"glimpse/proxy/hashing"
-	"glimpse/proxy/operations"
+	"glimpse/cmd/glimpse/ops/opsapi"
+	"glimpse/proxy/images/hashing"
+	"glimpse/proxy/images/operations"
 	"glimpse/registry"
 	"glimpse/registry/periodic"
 	"glimpse/registry/sqlstore"

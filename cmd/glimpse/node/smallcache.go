@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"glimpse/cachestore"
-	"glimpse/proxy/history"
+	"glimpse/proxy/reports/history"
 )
 
 const (

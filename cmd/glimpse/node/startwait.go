@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/cmd/glimpse/internal/listen"
-	"glimpse/cmd/glimpse/reload"
-	"glimpse/registry/dial"
+	"glimpse/cmd/glimpse/node/listen"
+	"glimpse/cmd/glimpse/node/reload"
+	"glimpse/registry/base/dial"
 	"glimpse/registry/sqlstore"
 
 	"golang.org/x/net/netutil"

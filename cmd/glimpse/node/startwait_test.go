@@ -8,7 +8,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/reload"
+	"glimpse/cmd/glimpse/node/reload"
 	"glimpse/registry"
 )
 

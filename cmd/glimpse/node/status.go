@@ -9,8 +9,8 @@ import (
 	"glimpse/backends"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/status"
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/cmd/glimpse/ops/status"
 
 	dto "github.com/prometheus/client_model/go"
 )

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/proxy/auditing"
+	"glimpse/proxy/services/auditing"
 	"glimpse/registry"
-	"glimpse/registry/ask"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/ask"
+	"glimpse/registry/base/pause"
 	"glimpse/registry/periodic"
 
 	"github.com/prometheus/client_golang/prometheus"

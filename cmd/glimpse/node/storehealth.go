@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"glimpse/backends"
-	"glimpse/cmd/glimpse/status"
+	"glimpse/cmd/glimpse/ops/status"
 
 	"github.com/prometheus/client_golang/prometheus"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"glimpse/cluster/placement"
-	"glimpse/proxy/origin"
+	"glimpse/proxy/images/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )

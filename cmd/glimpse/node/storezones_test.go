@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
-	"glimpse/proxy/origin"
+	"glimpse/proxy/images/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )

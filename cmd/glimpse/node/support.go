@@ -13,8 +13,8 @@ import (
 
 	"glimpse/cluster"
 	"glimpse/cluster/transport"
-	"glimpse/cmd/glimpse/status"
-	"glimpse/registry/secret"
+	"glimpse/cmd/glimpse/ops/status"
+	"glimpse/registry/base/secret"
 )
 
 // programInfo describes the running program on the status page and in support reports.

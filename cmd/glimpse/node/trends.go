@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/ops/diagnosis"
 	"glimpse/registry"
 
 	"github.com/prometheus/client_golang/prometheus"

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/ops/diagnosis"
 )
 
 func TestStatusJudgesTheCountersOfAlerts(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"glimpse/backends"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/proxy/auditing"
+	"glimpse/proxy/services/auditing"
 	"glimpse/registry/image"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
-	"glimpse/proxy/origin/origintest"
+	"glimpse/proxy/images/origin/origintest"
 	"glimpse/registry/image"
 )
 

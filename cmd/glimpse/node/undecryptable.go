@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // watchUndecryptable resumes the deletions when the location that has stopped them is readable or gone.

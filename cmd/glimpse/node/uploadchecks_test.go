@@ -14,7 +14,7 @@ import (
 	"uuid"
 
 	"glimpse/bench/testkit"
-	"glimpse/proxy/origin/origintest"
+	"glimpse/proxy/images/origin/origintest"
 )
 
 func TestConfiguredLimitsRefuseRequests(t *testing.T) {

@@ -17,12 +17,12 @@ import (
 	"glimpse/cluster"
 	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/internal/opsapi"
-	"glimpse/proxy"
-	"glimpse/proxy/auditing"
-	"glimpse/proxy/hashing"
-	"glimpse/proxy/identity"
-	"glimpse/proxy/importing"
+	"glimpse/cmd/glimpse/ops/opsapi"
+	"glimpse/proxy/access/identity"
+	"glimpse/proxy/api"
+	"glimpse/proxy/images/hashing"
+	"glimpse/proxy/images/importing"
+	"glimpse/proxy/services/auditing"
 	"glimpse/proxy/upstream"
 	"glimpse/registry"
 	"glimpse/registry/periodic"
@@ -119,7 +119,7 @@ func (u *upstreamCache) openAPI(ctx context.Context) error {
 	}
 	api.Upstream, api.Disks, api.Members = u.service, u.service, u.db // no image has members
 	api.HostGuard = apiHostGuard(c)
-	u.proxy, err = proxy.New(api)
+	u.proxy, err = api.New(api)
 	return err
 }
 

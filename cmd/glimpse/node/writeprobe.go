@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/ops/diagnosis"
 
 	"go.yaml.in/yaml/v3"
 )

@@ -11,7 +11,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/ops/diagnosis"
 )
 
 func TestAlertsFireWhenTheyShould(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/ops/diagnosis"
 )
 
 func TestGeneratedFilesAreCurrent(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 const root = "../../.."
 
-// pathInText matches a path of this repository in a document, such as `proxy/upload.go`.
+// pathInText matches a path of this repository in a document, such as `proxy/api/upload.go`.
 var pathInText = regexp.MustCompile("`((?:cmd|proxy|cluster|cachestore|registry|backends|bench|docs)/[A-Za-z0-9_./-]*)`")
 
 // documents returns the text of all documents by file name.

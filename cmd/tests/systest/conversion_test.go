@@ -16,7 +16,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/pull"
-	"glimpse/proxy/origin/origintest"
+	"glimpse/proxy/images/origin/origintest"
 )
 
 // addQcow2 uploads a small qcow2 image. It returns its id, its file and the disk in it.

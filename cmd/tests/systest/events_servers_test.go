@@ -13,8 +13,8 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/cmd/glimpse/adopt"
-	"glimpse/proxy/notifications"
+	"glimpse/cmd/glimpse/setup/adopt"
+	"glimpse/proxy/reports/notifications"
 	"glimpse/registry"
 
 	"github.com/google/go-cmp/cmp"

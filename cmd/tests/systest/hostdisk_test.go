@@ -11,8 +11,8 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/cmd/glimpse/client/hostdisk"
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/hypervisor/hostdisk"
 )
 
 // A guest has read a part of its disk when the image is deleted.

@@ -14,7 +14,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/proxy/policy"
+	"glimpse/proxy/access/policy"
 )
 
 // comparedRequest is a request to Glance and Glimpse. ID stands for the id of the image.

@@ -18,7 +18,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/proxy/origin/origintest"
+	"glimpse/proxy/images/origin/origintest"
 )
 
 // Stores, caches and links are damaged at random, while all kinds of clients read. A client may fail, but no client may

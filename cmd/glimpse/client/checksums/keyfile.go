@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/proxy/importing/fetch"
+	"glimpse/proxy/images/importing/fetch"
 
 	"github.com/ProtonMail/go-crypto/openpgp"
 	"github.com/ProtonMail/go-crypto/openpgp/packet"

@@ -10,7 +10,7 @@ import (
 
 	"glimpse/backends/httpread"
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/proxy/importing/fetch"
+	"glimpse/proxy/images/importing/fetch"
 	"glimpse/registry/image"
 )
 

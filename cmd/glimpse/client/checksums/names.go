@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/proxy/importing/fetch"
+	"glimpse/proxy/images/importing/fetch"
 	"glimpse/registry/image"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/proxy/importing/fetch"
+	"glimpse/proxy/images/importing/fetch"
 )
 
 // maxFile limits a list, a signature and a keyring, in bytes. Debian's largest keyring has 30 MB.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"syscall"
 
-	"glimpse/cmd/glimpse/yamlfile"
+	"glimpse/registry/base/yamlfile"
 
 	"go.yaml.in/yaml/v3"
 )

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"glimpse/registry/pemfile"
+	"glimpse/registry/base/pemfile"
 )
 
 var (

@@ -29,7 +29,7 @@ func (s *Session) SampleRecords(ctx context.Context, query url.Values) ([]Record
 // SeesAllImages reports whether the service proves that it treats the login as an admin. The role alone is no proof,
 // because the policy defines the admins. Access to the tasks alone is none, because some clouds give it to all users.
 func (s *Session) SeesAllImages(ctx context.Context) (bool, error) {
-	//mutate:true cmd/glimpse.TestSyncDeletesOnlyWhatTheLoginWouldSee
+	//mutate:true cmd/glimpse/commands.TestSyncDeletesOnlyWhatTheLoginWouldSee
 	if s.hasAdminRole || s.IsAnonymous() {
 		var list struct{ Tasks []Task }
 		q := request{method: "GET", base: s.Endpoint, path: "/v2/tasks?limit=1"}

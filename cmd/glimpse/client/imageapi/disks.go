@@ -16,7 +16,7 @@ import (
 
 	"glimpse/backends/httpread"
 	"glimpse/cachestore/blake3"
-	"glimpse/proxy/rawdisk/holes"
+	"glimpse/proxy/formats/holes"
 	"glimpse/registry"
 
 	"github.com/klauspost/compress/s2"

@@ -90,7 +90,7 @@ func (s *Session) FindRecord(ctx context.Context, what string) (Record, error) {
 			return m, err
 		}
 	}
-	//mutate:replace cmd/glimpse.TestNameNeverSelectsAnOfferOfAnotherProject url.Values{} => url.Values{"visibility": {"all"}}
+	//mutate:replace cmd/glimpse/commands.TestNameNeverSelectsAnOfferOfAnotherProject url.Values{} => url.Values{"visibility": {"all"}}
 	list, err := s.listByName(ctx, what, url.Values{})
 	if err == nil && len(list) == 0 {
 		list, err = s.listByName(ctx, what, url.Values{"os_hidden": {"true"}})
@@ -119,7 +119,7 @@ func (s *Session) mentionOffers(ctx context.Context, name string, notFound error
 // FindForDeletion is stricter than FindRecord, because a deletion is final. An id never counts as a name, and a name
 // must be exactly the same. A hidden image needs its id.
 func (s *Session) FindForDeletion(ctx context.Context, what string) (Record, error) {
-	//mutate:false cmd/glimpse.TestDeleteNeedsAnExactName
+	//mutate:false cmd/glimpse/commands.TestDeleteNeedsAnExactName
 	if IsID(what) {
 		return s.ShowRecord(ctx, what)
 	}
@@ -137,7 +137,7 @@ func (s *Session) FindForDeletion(ctx context.Context, what string) (Record, err
 			return nil, err
 		}
 		if len(hidden) > 0 {
-			//mutate:replace cmd/glimpse.TestImagesAreListedShownAndDeleted return nil, Errorf => visible, _ = hidden, Errorf
+			//mutate:replace cmd/glimpse/commands.TestImagesAreListedShownAndDeleted return nil, Errorf => visible, _ = hidden, Errorf
 			return nil, Errorf(Usage, "only hidden images have the name %q; to delete one, use its id:%s",
 				what, describeCandidates(asCandidates(hidden)))
 		}

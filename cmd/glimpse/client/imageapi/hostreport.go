@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"glimpse/proxy/hostreport"
+	"glimpse/proxy/reports/hostreport"
 )
 
 type hostReportKey struct{}

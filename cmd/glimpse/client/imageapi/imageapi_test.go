@@ -19,7 +19,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 func TestMain(m *testing.M) { testenv.Main(m) }

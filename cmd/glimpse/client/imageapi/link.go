@@ -12,7 +12,7 @@ import (
 
 const (
 	linkPrefix   = extensionPrefix + "links/"
-	maxShortLink = 255 // characters; also in package proxy/links
+	maxShortLink = 255 // characters; also in package proxy/access/links
 )
 
 // Link downloads an image without a token.

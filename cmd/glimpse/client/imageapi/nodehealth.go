@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 const (

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // virtualHost is one listener of a virtualCloud.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"glimpse/cmd/glimpse/osloconfig"
+	"glimpse/registry/base/osloconfig"
 )
 
 // novaConf reads the login and the Image API in Nova's configuration, with the options of keystoneauth.

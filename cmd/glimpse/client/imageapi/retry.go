@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // Retry repeats an idempotent request twice while the service does not answer.

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"glimpse/backends/httpread"
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 )
 
 // requestTimeout limits requests that transfer no image data.

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"glimpse/proxy/clientconn"
+	"glimpse/proxy/sending/clientconn"
 )
 
 // AcceptsZstd reports whether a node at base has compressed uploads. Behind a load balancer, the next request can

@@ -11,7 +11,7 @@ import (
 
 	"glimpse/cachestore/blake3"
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 
 	"golang.org/x/sync/errgroup"
 )

@@ -7,7 +7,7 @@ import (
 
 	"glimpse/cachestore/blake3"
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/proxy/rawdisk/holes"
+	"glimpse/proxy/formats/holes"
 
 	"golang.org/x/sync/errgroup"
 )

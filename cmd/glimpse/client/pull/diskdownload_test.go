@@ -19,7 +19,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/proxy/rawdisk/holes"
+	"glimpse/proxy/formats/holes"
 
 	"lukechampine.com/blake3"
 )

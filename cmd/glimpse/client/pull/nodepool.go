@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // node is a node of the service. The mutex of the pool protects its fields.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // scheduler distributes the missing chunks to the workers. Chunks that are done are never requested again.

@@ -78,7 +78,7 @@ func joinProjects(members []imageapi.Member) string {
 // since.
 func (r *Request) grantAccess(ctx context.Context, m imageapi.Record, a swap.Access) error {
 	id := m.Text("id")
-	//mutate:false cmd/glimpse.TestBuildTakesAccessAtTheTimeOfTheSwap
+	//mutate:false cmd/glimpse/commands.TestBuildTakesAccessAtTheTimeOfTheSwap
 	if m.Text("visibility") != a.Visibility {
 		change := imageapi.Record{"visibility": a.Visibility}
 		if err := imageapi.Retry(ctx, func() error { return r.Session.UpdateImage(ctx, m, change) }); err != nil {
@@ -90,7 +90,7 @@ func (r *Request) grantAccess(ctx context.Context, m imageapi.Record, a swap.Acc
 	}
 	has, err := r.readAccess(ctx, imageapi.Record{"id": id, "visibility": a.Visibility})
 	for _, member := range has.Members {
-		//mutate:false cmd/glimpse.TestLeftoverIsShownOnlyAfterItsChecks
+		//mutate:false cmd/glimpse/commands.TestLeftoverIsShownOnlyAfterItsChecks
 		if err == nil && !a.Has(member.Project) {
 			err = imageapi.Retry(ctx, func() error { return r.Session.RemoveMember(ctx, id, member.Project) })
 			if imageapi.CodeOf(err) == imageapi.NotFound {

@@ -23,7 +23,7 @@ func (r *Request) prepareBuild(ctx context.Context) error {
 	if err := r.readBuilds(ctx); err != nil {
 		return err
 	}
-	//mutate:replace cmd/glimpse.TestBuildIsHiddenUntilItIsChecked true => false
+	//mutate:replace cmd/glimpse/commands.TestBuildIsHiddenUntilItIsChecked true => false
 	r.Attributes["os_hidden"] = true
 	r.Attributes["tags"] = append(swap.Tags(r.Attributes), swap.UnfinishedTag)
 	if before := r.builds.Current(); before != nil && r.asked["visibility"] == nil {
@@ -52,7 +52,7 @@ func (r *Request) createOrResume(
 		if err != nil {
 			return m, "", err
 		}
-		//mutate:replace cmd/glimpse.TestLeftoverIsShownOnlyAfterItsChecks hasHash(m, h) => h != ""
+		//mutate:replace cmd/glimpse/commands.TestLeftoverIsShownOnlyAfterItsChecks hasHash(m, h) => h != ""
 		if found := leftovers.Select(func(m imageapi.Record) bool { return hasHash(m, h) }).Newest(); found != nil {
 			r.resumed = found.Text("id")
 			m, err = r.Session.ShowImage(ctx, r.resumed)
@@ -123,7 +123,7 @@ func (r *Request) finishBuild(ctx context.Context, id string) error {
 		r.builds = r.builds.Select(func(b imageapi.Record) bool { return b["id"] != id })
 	}
 	bad := r.findWithdrawn(func(b imageapi.Record) bool { return m.Size() > 0 && hasHash(b, listHashes(m)...) })
-	//mutate:false cmd/glimpse.TestWithdrawnBuildStaysWithdrawn
+	//mutate:false cmd/glimpse/commands.TestWithdrawnBuildStaysWithdrawn
 	if bad != nil {
 		if bad["id"] != id {
 			if err := r.deleteImage(ctx, id); err != nil {

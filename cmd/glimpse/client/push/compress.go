@@ -11,7 +11,7 @@ import (
 	"uuid"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/proxy/compression"
+	"glimpse/proxy/sending/compression"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/proxy/compression"
+	"glimpse/proxy/sending/compression"
 )
 
 // zstdService is a service with compressed uploads.

@@ -64,7 +64,7 @@ func (r *Request) findWithdrawn(isOfFile func(imageapi.Record) bool) imageapi.Re
 	if m := r.builds.Current(); swap.IsActive(m) && isOfFile(m) {
 		return nil
 	}
-	//mutate:replace cmd/glimpse.TestWithdrawnBuildStaysWithdrawn Withdrawn() => Withdrawn()[:0]
+	//mutate:replace cmd/glimpse/commands.TestWithdrawnBuildStaysWithdrawn Withdrawn() => Withdrawn()[:0]
 	return r.builds.Withdrawn().Select(isOfFile).Newest()
 }
 
@@ -194,7 +194,7 @@ func (r *Request) narrowAccess(ctx context.Context, m, changes imageapi.Record) 
 	if r.asked["os_hidden"] == false && swap.IsHidden(m) {
 		wider = append(wider, "is hidden")
 	}
-	//mutate:false cmd/glimpse.TestUnchangedFileNeverWidensAccess
+	//mutate:false cmd/glimpse/commands.TestUnchangedFileNeverWidensAccess
 	if len(wider) > 0 {
 		return "", imageapi.Errorf(imageapi.Failed, "the image %s has this file, but it %s. An unchanged file never widens "+
 			"access, because somebody may have taken the access away. "+

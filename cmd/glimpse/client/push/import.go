@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // The interval between two requests for the task's status grows between these limits.

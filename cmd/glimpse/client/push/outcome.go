@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // outcomeLimit returns how long a push waits for a service that does not answer, or that still stores the data. Tests

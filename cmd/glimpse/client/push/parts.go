@@ -13,7 +13,7 @@ import (
 	"uuid"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 
 	"golang.org/x/sync/errgroup"
 )

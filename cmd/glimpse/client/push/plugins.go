@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/proxy/importing/unpack"
+	"glimpse/proxy/formats/unpack"
 	"glimpse/registry/image"
 )
 
@@ -69,7 +69,7 @@ func (r *Request) runWithPlugins(ctx context.Context, f localFile) (m imageapi.I
 	if err = markPartial(err); err == nil || hasID || ctx.Err() != nil || isOutcomeUnknown(err) {
 		return m, proof, err
 	}
-	//mutate:false cmd/glimpse.TestDownloadedDiskPassesImportPlugins
+	//mutate:false cmd/glimpse/commands.TestDownloadedDiskPassesImportPlugins
 	if imageapi.CodeOf(err) == imageapi.WrongData || refusedDisk.MatchString(err.Error()) {
 		return m, "", err
 	}

@@ -134,7 +134,7 @@ func (c Config) checkIDIsFree(ctx context.Context, id string) error {
 func (c Config) deleteImage(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
 	defer cancel()
-	//mutate:false cmd/glimpse.TestInterruptedJobKeepsBuildThatAnotherHasShown
+	//mutate:false cmd/glimpse/commands.TestInterruptedJobKeepsBuildThatAnotherHasShown
 	if c.isFinishedByAnother(ctx, id) {
 		return nil
 	}

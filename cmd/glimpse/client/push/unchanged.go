@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/proxy/importing/unpack"
+	"glimpse/proxy/formats/unpack"
 )
 
 // warnOfArchive warns if a format that the user has named has kept a disk in its archive. Other container formats,

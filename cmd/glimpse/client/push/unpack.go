@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/proxy/importing/unpack"
+	"glimpse/proxy/formats/unpack"
 	"glimpse/registry/image"
 )
 

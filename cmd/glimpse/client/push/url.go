@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/proxy/importing/fetch"
-	"glimpse/proxy/importing/unpack"
-	"glimpse/proxy/operations/inspect"
+	"glimpse/proxy/formats/inspect"
+	"glimpse/proxy/formats/unpack"
+	"glimpse/proxy/images/importing/fetch"
 	"glimpse/registry/image"
 )
 
@@ -112,7 +112,7 @@ func (r *Request) importByName(ctx context.Context, format string) (Result, erro
 			return r.downloadAndPush(ctx)
 		}
 	}
-	//mutate:delete cmd/glimpse.TestPushFromURLNeverOffersWrongFile
+	//mutate:delete cmd/glimpse/commands.TestPushFromURLNeverOffersWrongFile
 	r.checkedName = r.FileName
 	result, err := r.importURL(ctx, format)
 	if err == nil {
@@ -168,7 +168,7 @@ func (r *Request) confirmContent(ctx context.Context, result Result, format stri
 			return result, nil
 		}
 	}
-	//mutate:true cmd/glimpse.TestPushFromURLGivesResultOfLocalFile
+	//mutate:true cmd/glimpse/commands.TestPushFromURLGivesResultOfLocalFile
 	if ctx.Err() == nil && !isWithheld && r.isDiskOf(head, format) {
 		return result, nil
 	}

@@ -11,14 +11,14 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/proxy/operations/inspect"
+	"glimpse/proxy/formats/inspect"
 	"glimpse/registry/image"
 )
 
 // checkEmpty refuses a source without data. Such a source is usually the output of a program that has failed, and its
 // image could replace a good one. Only a record that points to volumes needs no data.
 func (r *Request) checkEmpty(source string, size int64) error {
-	//mutate:true cmd/glimpse.TestPushRefusesSourceWithoutData
+	//mutate:true cmd/glimpse/commands.TestPushRefusesSourceWithoutData
 	if size > 0 || r.pointsToVolumes() {
 		return nil
 	}

@@ -12,7 +12,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/proxy/origin/origintest"
+	"glimpse/proxy/images/origin/origintest"
 )
 
 // The service checks nothing, like a Glance.

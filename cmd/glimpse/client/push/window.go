@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 const (

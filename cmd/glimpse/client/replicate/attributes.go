@@ -90,7 +90,7 @@ func (r *Replicator) firstAttributes(source imageapi.Record) imageapi.Record {
 	// Such a tag names the file that the source has received, and the data may be the unpacked or converted disk. So the
 	// tag follows after the data, when the target compares nothing with it.
 	tags := ownTags(source)
-	//mutate:delete cmd/glimpse.TestReplicateCopiesHashTagAfterTheData
+	//mutate:delete cmd/glimpse/commands.TestReplicateCopiesHashTagAfterTheData
 	tags = slices.DeleteFunc(tags, image.IsHashTag)
 	a["tags"] = append(append([]string{}, tags...), r.wantedMark(source, nil).tags()...)
 	return a
@@ -101,11 +101,11 @@ func (r *Replicator) compareAttributes(c *Comparison) {
 	want, has := r.wantedAttributes(c.Source), c.Copy
 	// Config.Visibility does not override a withdrawal.
 	own := c.Source.Text("visibility")
-	//mutate:false cmd/glimpse.TestCopyCarriesWithdrawals
+	//mutate:false cmd/glimpse/commands.TestCopyCarriesWithdrawals
 	if isNarrower(own, c.mark.visibility) && isNarrower(own, want.Text("visibility")) {
 		want["visibility"] = own
 	}
-	//mutate:false cmd/glimpse.TestCopyWidensNothingOutsideOfSelection
+	//mutate:false cmd/glimpse/commands.TestCopyWidensNothingOutsideOfSelection
 	if c.isUnselected {
 		want["os_hidden"] = swap.IsHidden(c.Source) || swap.IsHidden(has)
 		if isNarrower(has.Text("visibility"), want.Text("visibility")) {
@@ -131,7 +131,7 @@ func (r *Replicator) compareAttributes(c *Comparison) {
 	properties := keep(listProperties(has), func(name string) bool {
 		return c.Source[name] == nil && !r.isLocal(name) && name != certificateProperty
 	})
-	//mutate:true cmd/glimpse.TestOnlySyncRemovesPropertiesAndTags
+	//mutate:true cmd/glimpse/commands.TestOnlySyncRemovesPropertiesAndTags
 	if r.Syncs {
 		for _, name := range properties {
 			c.changes[name] = imageapi.Removed{}

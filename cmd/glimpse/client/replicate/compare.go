@@ -70,7 +70,7 @@ func (r *Replicator) loadSelection(
 	for text, list := range answers[1] {
 		answers[1][text] = keep(list, func(copied imageapi.Record) bool {
 			m := readMark(copied)
-			//mutate:replace cmd/glimpse.TestSyncDeletesOnlyItsOwnCopies && r.matchesCopy(copied, m) =>
+			//mutate:replace cmd/glimpse/commands.TestSyncDeletesOnlyItsOwnCopies && r.matchesCopy(copied, m) =>
 			return r.isMine(m) && r.matchesCopy(copied, m)
 		})
 	}

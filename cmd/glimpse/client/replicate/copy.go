@@ -9,7 +9,7 @@ import (
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/swap"
-	"glimpse/registry/ask"
+	"glimpse/registry/base/ask"
 )
 
 // maxUnreachable is the number of images in a row without an answer of a cloud, after which the others are not tried.

@@ -11,7 +11,7 @@ import (
 // key manager, and the original still needs the key.
 func keepKeys(want imageapi.Record) {
 	for _, key := range image.KeyProperties() {
-		//mutate:false cmd/glimpse.TestCopyNeverOrdersDeletionOfKey
+		//mutate:false cmd/glimpse/commands.TestCopyNeverOrdersDeletionOfKey
 		if key.Policy != "" && want[key.Policy] != nil {
 			want[key.Policy] = image.KeepKey
 		}

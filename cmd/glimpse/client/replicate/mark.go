@@ -63,7 +63,7 @@ func readMark(image imageapi.Record) (m mark) {
 			}
 		}
 	}
-	//mutate:false cmd/glimpse.TestSyncDeletesOnlyItsOwnCopies
+	//mutate:false cmd/glimpse/commands.TestSyncDeletesOnlyItsOwnCopies
 	if m.original == "" || !slices.Contains(possibleIDs(m.original), image.Text("id")) {
 		return mark{}
 	}
@@ -94,14 +94,14 @@ func (m mark) tags() []string {
 func (r *Replicator) wantedMark(source, copied imageapi.Record) mark {
 	m := readMark(copied)
 	isOlder := m.original == "" && copied != nil && isEarlier(copied, source)
-	//mutate:false cmd/glimpse.TestSyncInBothDirectionsKeepsOriginals
+	//mutate:false cmd/glimpse/commands.TestSyncInBothDirectionsKeepsOriginals
 	if isOlder || readMark(source).source == sourceDigest(r.To) {
 		return mark{}
 	}
 	m.source, m.original = sourceDigest(r.From), source.Text("id")
 	m.owner, m.toProject = m.digest(source.Text("owner")), m.digest(r.Owner)
 	// A customer who has copied an own image may be moving it. Public images are those of the operator.
-	//mutate:true cmd/glimpse.TestSyncBetweenCopyAndDeletionKeepsMovedImage
+	//mutate:true cmd/glimpse/commands.TestSyncBetweenCopyAndDeletionKeepsMovedImage
 	if m.login != m.digest(copied.Text("owner")) || source.Text("visibility") == "public" {
 		m.login = m.digest(r.To.ProjectID)
 	}
@@ -111,7 +111,7 @@ func (r *Replicator) wantedMark(source, copied imageapi.Record) mark {
 
 // isMine reports whether a run with this source and this Config.Owner has written the mark.
 func (r *Replicator) isMine(m mark) bool {
-	//mutate:replace cmd/glimpse.TestSyncDeletesOnlyItsOwnCopies && m.toProject == m.digest(r.Owner) =>
+	//mutate:replace cmd/glimpse/commands.TestSyncDeletesOnlyItsOwnCopies && m.toProject == m.digest(r.Owner) =>
 	return m.source == sourceDigest(r.From) && m.toProject == m.digest(r.Owner)
 }
 

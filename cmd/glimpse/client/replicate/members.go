@@ -50,13 +50,13 @@ func (r *Replicator) compareMembers(ctx context.Context, c *Comparison) error {
 	}
 	for _, m := range existing {
 		isWanted, isAdded := findMember(wanted, m.Project) >= 0, old.hasMember(m.Project)
-		//mutate:replace cmd/glimpse.TestCopyRemovesOnlyMembersThatItHasAdded && isAdded =>
+		//mutate:replace cmd/glimpse/commands.TestCopyRemovesOnlyMembersThatItHasAdded && isAdded =>
 		if !isWanted && isAdded {
 			isComplete, err := r.seesAllMembers(ctx, c.Source)
 			if err != nil {
 				return err
 			}
-			//mutate:true cmd/glimpse.TestMemberOfSourceRemovesNoMembers
+			//mutate:true cmd/glimpse/commands.TestMemberOfSourceRemovesNoMembers
 			if isRead && isComplete {
 				c.members.remove = append(c.members.remove, m.Project)
 				continue

@@ -32,11 +32,11 @@ func (a absence) String() string {
 func (r *Replicator) lookForOriginal(ctx context.Context, m mark) (imageapi.Record, absence, error) {
 	source, err := r.From.ShowRecord(ctx, m.original)
 	status := imageapi.StatusOf(err)
-	//mutate:replace cmd/glimpse.TestSyncDeletesNothingWithoutProof && status != http.StatusForbidden => && err == nil
+	//mutate:replace cmd/glimpse/commands.TestSyncDeletesNothingWithoutProof && status != http.StatusForbidden => && err == nil
 	if status != http.StatusNotFound && status != http.StatusForbidden {
 		return source, exists, err
 	}
-	//mutate:false cmd/glimpse.TestSyncLeavesCopiesOfOtherLogins
+	//mutate:false cmd/glimpse/commands.TestSyncLeavesCopiesOfOtherLogins
 	if m.login != m.digest(r.To.ProjectID) {
 		return nil, otherLogin, nil
 	}
@@ -46,12 +46,12 @@ func (r *Replicator) lookForOriginal(ctx context.Context, m mark) (imageapi.Reco
 			return nil, exists, err
 		}
 	}
-	//mutate:false cmd/glimpse.TestSyncDeletesOnlyWhatTheLoginWouldSee
+	//mutate:false cmd/glimpse/commands.TestSyncDeletesOnlyWhatTheLoginWouldSee
 	if !wouldSee || status == http.StatusForbidden {
 		return nil, unseen, nil
 	}
 	works, err := r.showsAnImage(ctx)
-	//mutate:replace cmd/glimpse.TestSyncDeletesNothingWithoutProof || !works => || !works && false
+	//mutate:replace cmd/glimpse/commands.TestSyncDeletesNothingWithoutProof || !works => || !works && false
 	if err != nil || !works {
 		return nil, sourceEmpty, err
 	}
@@ -78,7 +78,7 @@ func (r *Replicator) showsAnImage(ctx context.Context) (bool, error) {
 // compareOrphan finds what must happen to an orphan.
 func (r *Replicator) compareOrphan(c Comparison) Comparison {
 	c.changes, c.tags = imageapi.Record{}, ownTags(c.Copy)
-	//mutate:replace cmd/glimpse.TestOnlySyncDeletesCopies r.Syncs && =>
+	//mutate:replace cmd/glimpse/commands.TestOnlySyncDeletesCopies r.Syncs && =>
 	c.deletes = r.Syncs && (c.absence == deleted || c.absence == sourceEmpty) // removeOrphan asks for the proof again
 	if c.absence == unseen && c.Copy.Text("visibility") != "private" {
 		c.changes["visibility"] = "private"
@@ -107,11 +107,11 @@ func (r *Replicator) removeOrphan(ctx context.Context, c Comparison) error {
 	switch {
 	case err != nil:
 		return inCloud("source", err)
-	//mutate:false cmd/glimpse.TestSyncDeletesNothingWithoutProof
+	//mutate:false cmd/glimpse/commands.TestSyncDeletesNothingWithoutProof
 	case now == sourceEmpty:
 		return imageapi.Errorf(imageapi.Failed, "not deleted, because the source shows no image at all. "+
 			"If that is right, delete the image %s in the target with `glimpse image delete`", id)
-	//mutate:false cmd/glimpse.TestSyncDeletesNothingWithoutProof
+	//mutate:false cmd/glimpse/commands.TestSyncDeletesNothingWithoutProof
 	case now != c.absence:
 		return errChanged
 	}

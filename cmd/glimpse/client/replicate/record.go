@@ -90,7 +90,7 @@ func (r *Replicator) withdraw(ctx context.Context, c Comparison) error {
 }
 
 func (r *Replicator) removeAccess(ctx context.Context, c Comparison) error {
-	//mutate:false cmd/glimpse.TestReplicateCopiesOnlyWhatItsFlagsName
+	//mutate:false cmd/glimpse/commands.TestReplicateCopiesOnlyWhatItsFlagsName
 	if c.deactivate {
 		if err := r.To.DeactivateImage(ctx, c.Copy.Text("id")); err != nil {
 			return err
@@ -123,7 +123,7 @@ func (r *Replicator) updateCopy(ctx context.Context, c Comparison) error {
 	if swap.IsHidden(source) && isOffered(c.Source) && isOffered(c.Copy) {
 		source["os_hidden"] = false // this run does not know the successor, so the next run hides the copy
 	}
-	//mutate:delete cmd/glimpse.TestCopyPublishesNothingThatWasWithdrawnDuringTheRun
+	//mutate:delete cmd/glimpse/commands.TestCopyPublishesNothingThatWasWithdrawnDuringTheRun
 	c.Source = source
 	if c, err = r.compare(ctx, c); err != nil {
 		return err

@@ -12,9 +12,9 @@ import (
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/push"
-	"glimpse/registry/ask"
+	"glimpse/registry/base/ask"
+	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
-	"glimpse/registry/pause"
 
 	"golang.org/x/sync/singleflight"
 )

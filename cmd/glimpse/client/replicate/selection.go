@@ -64,7 +64,7 @@ func (s Selection) matches(m imageapi.Record) bool {
 func (r *Replicator) matchesCopy(copied imageapi.Record, m mark) bool {
 	s := r.Selection
 	isVisible := s.allowsVisibility(m.visibility) || r.Visibility == "" && s.allowsVisibility(copied.Text("visibility"))
-	//mutate:replace cmd/glimpse.TestOwnerSelectsNoCopyOfAnotherProject !r.isGivenAway(copied, m) && =>
+	//mutate:replace cmd/glimpse/commands.TestOwnerSelectsNoCopyOfAnotherProject !r.isGivenAway(copied, m) && =>
 	return !r.isGivenAway(copied, m) && isVisible && (s.Owner == "" || m.owner == m.digest(s.Owner))
 }
 

@@ -74,7 +74,7 @@ func (r *Replicator) giveWay(ctx context.Context, c *Comparison) error {
 		newest := slices.MaxFunc(successors, swap.Compare)
 		isMarked := swap.IsHidden(c.Source) && slices.Contains(swap.Tags(c.Source), swap.WithdrawnTag)
 		isReplaced := c.Source == nil || !isEarlier(newest, c.Source) && !isMarked
-		//mutate:false cmd/glimpse.TestOldBuildStaysUntilSuccessorIsComplete
+		//mutate:false cmd/glimpse/commands.TestOldBuildStaysUntilSuccessorIsComplete
 		if isReplaced && !slices.ContainsFunc(visible, isSuccessor) {
 			return fmt.Errorf("the copy keeps %s, because %w: %s", g, errNoSuccessor, newest.Text("id"))
 		}

@@ -49,7 +49,7 @@ func (r *Replicator) takeOver(ctx context.Context, source, copied imageapi.Recor
 		return nil, busyError(copied)
 	}
 	for _, name := range append(listProperties(copied), image.ExpectedHashProperty) {
-		//mutate:false cmd/glimpse.TestTakenRecordKeepsNothingOfFormerOwner
+		//mutate:false cmd/glimpse/commands.TestTakenRecordKeepsNothingOfFormerOwner
 		if want[name] == nil && copied[name] != nil {
 			want[name] = imageapi.Removed{}
 		}
@@ -90,7 +90,7 @@ func (r *Replicator) checkForeignData(ctx context.Context, source, copied imagea
 	}
 	expected.ID = copied.Text("id")
 	err := r.download(ctx, r.to, expected, true, io.Discard)
-	//mutate:false cmd/glimpse.TestTakeoverReadsTheData
+	//mutate:false cmd/glimpse/commands.TestTakeoverReadsTheData
 	if imageapi.CodeOf(err) == imageapi.WrongData || copied.Size() > 0 && !imageapi.NewVerifier(expected).HasHash() {
 		return otherDataError(copied)
 	}

@@ -80,7 +80,7 @@ func (b Builds) Select(keep func(imageapi.Record) bool) Builds {
 
 // OwnedBy returns the builds of a project. Every other project can offer an image with the same name and tags.
 func (b Builds) OwnedBy(owner string) Builds {
-	//mutate:replace cmd/glimpse.TestNameMeansCurrentFileAfterHideOthers m.Text("owner") == owner => true
+	//mutate:replace cmd/glimpse/commands.TestNameMeansCurrentFileAfterHideOthers m.Text("owner") == owner => true
 	return b.Select(func(m imageapi.Record) bool { return m.Text("owner") == owner })
 }
 

@@ -11,7 +11,7 @@ import (
 	"uuid"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // Compare orders builds from the oldest to the newest. Creation times have whole seconds, so the id decides a tie.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"glimpse/registry/meter"
+	"glimpse/registry/base/meter"
 )
 
 // Cell is a value as text. The drivers return bytes, integers, booleans or times.

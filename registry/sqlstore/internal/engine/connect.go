@@ -7,7 +7,7 @@ import (
 	"net"
 	"sync"
 
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 
 	"github.com/go-sql-driver/mysql"
 )

@@ -11,7 +11,7 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 	"glimpse/registry/sqlstore"
 	"glimpse/registry/sqlstore/internal/dbtest"
 	"glimpse/registry/sqlstore/sqltest"

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"glimpse/registry/pause"
+	"glimpse/registry/base/pause"
 )
 
 // tooManyConnections are the errors of a server that accepts no further connection, at all or of this user.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 	"glimpse/registry/image"
 )
 

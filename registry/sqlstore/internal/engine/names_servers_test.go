@@ -10,7 +10,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/registry/dial"
+	"glimpse/registry/base/dial"
 	"glimpse/registry/sqlstore"
 	"glimpse/registry/sqlstore/sqltest"
 )

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/registry/dial"
-	"glimpse/registry/meter"
+	"glimpse/registry/base/dial"
+	"glimpse/registry/base/meter"
 
 	"github.com/go-sql-driver/mysql"
 )

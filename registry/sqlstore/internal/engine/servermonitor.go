@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"glimpse/registry/dial"
-	"glimpse/registry/pause"
+	"glimpse/registry/base/dial"
+	"glimpse/registry/base/pause"
 )
 
 const (

@@ -7,9 +7,9 @@ import (
 	"errors"
 	"time"
 
+	"glimpse/registry/base/meter"
+	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
-	"glimpse/registry/meter"
-	"glimpse/registry/pause"
 
 	"github.com/cenkalti/backoff/v5"
 )

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"glimpse/registry/base/pemfile"
 	"glimpse/registry/image"
-	"glimpse/registry/pemfile"
 
 	"github.com/go-sql-driver/mysql"
 )

@@ -8,8 +8,8 @@ import (
 	"io"
 	"time"
 
+	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
-	"glimpse/registry/pause"
 	"glimpse/registry/sqlstore/internal/engine"
 )
 

@@ -1,0 +1,97 @@
+package storage
+
+import (
+	"context"
+	"log/slog"
+	"runtime"
+
+	"glimpse/proxy/images/hashing"
+	"glimpse/proxy/images/operations"
+	"glimpse/proxy/images/origin"
+	"glimpse/registry/sqlstore"
+)
+
+// OpenOrigin returns the reader of the stores, which the caller closes. OpenOrigin sets the fields that are the same for nodes
+// and commands, so c contains only the differences:
+//
+//   - A node reads records through its cache, asks its cluster, reports missing data to its auditor, and has a log.
+//   - A command reads the database itself.
+func (s *Stores) OpenOrigin(c origin.Config) *origin.Source {
+	c.Stores, c.NodeID = s.index, s.NodeID
+	c.Near, c.Clustered = zoneFilter(s.Config), s.Config.IsClustered()
+	c.Secret, c.Geometry = s.Settings.Secret, s.Settings.Geometry
+	//mutate:replace cmd/glimpse/node.TestCacheShareSelectsImagesWithCommonData s.Config.Cache.Share => "verified"
+	c.Share = s.Config.Cache.Share
+	if s.DB != nil {
+		c.Locations = s.DB
+	}
+	s.source.Store(origin.New(c))
+	return s.source.Load()
+}
+
+// OpenOperations follows OpenOrigin, and completes c in the same way. Only a node has a cache, hashing in the background,
+// quotas, certificates of signed images, delayed deletion and TempDir.
+func (s *Stores) OpenOperations(c operations.Config) (*Admin, error) {
+	api := s.Config.API
+	c.Origin, c.Stores, c.NodeID, c.Geometry = s.source.Load(), s.index, s.NodeID, s.Settings.Geometry
+	//mutate:replace cmd/glimpse/node.TestConfiguredChecksApplyToUploads api.HashingAlgorithm => "sha512"
+	c.Limits, c.HashAlgo = api.ImageLimits(), api.HashingAlgorithm
+	//mutate:replace cmd/glimpse/node.TestConfiguredChecksApplyToUploads api.RequireImageFormatMatch => false
+	c.RequireFormatMatch, c.IgnoredGPTChecks = api.RequireImageFormatMatch, api.GPTSafetyChecksNonfatal
+	//mutate:delete cmd/glimpse/node.TestHypervisorCopiesWithoutReadingAStore
+	c.CopyThroughCache = s.Config.Node.Role == "client" && !s.isCommand
+	if s.far != nil {
+		c.OpenRemote = s.far.OpenCopy
+	}
+	service, err := operations.New(c)
+	if err != nil {
+		return nil, err
+	}
+	a := &Admin{Service: service, Origin: c.Origin, DB: s.DB, owner: s}
+	if s.far != nil {
+		s.far.admin = a
+	}
+	if s.Config.Node.Role != "client" {
+		s.Background(a.answerCommands)
+	}
+	if s.DB != nil {
+		s.Background(func(ctx context.Context) { service.RunDeletionSeries(ctx, s.DB) })
+	}
+	return a, nil
+}
+
+// openForCommand opens both services without the parts of a node. leftData receives only the errors that the operations
+// log. These errors name data that stays in its store, and no result of a command shows such data.
+func (s *Stores) openForCommand(leftData *slog.Logger) (*Admin, error) {
+	source := s.OpenOrigin(origin.Config{Registry: s.DB, Images: s.DB})
+	s.OnClose(source.Close)
+	source.SetBuffers(origin.NewCommandMemory(s.Settings.Geometry.ChunkSize))
+	//mutate:replace cmd/glimpse/commands.TestCommandsWarnOfDataThatStaysInItsStore leftData.Handler() => slog.DiscardHandler
+	log := slog.New(onlyErrors{leftData.Handler()})
+	c := operations.Config{HashLimit: hashing.NewLimit(runtime.GOMAXPROCS(0)), Log: log}
+	c.Registry = sqlstore.WithKeptImages{DB: s.DB}
+	withKept, err := s.OpenOperations(c)
+	if err != nil {
+		return nil, err
+	}
+	c.Registry = s.DB
+	a, err := s.OpenOperations(c)
+	if err == nil {
+		a.withKept = withKept.Service
+	}
+	return a, err
+}
+
+// onlyErrors drops the records below the level Error.
+type onlyErrors struct{ slog.Handler }
+
+func (h onlyErrors) Enabled(ctx context.Context, level slog.Level) bool {
+	//mutate:true TestOperationsOfCommandsLogOnlyErrors
+	return level >= slog.LevelError && h.Handler.Enabled(ctx, level)
+}
+
+func (h onlyErrors) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return onlyErrors{h.Handler.WithAttrs(attrs)}
+}
+
+func (h onlyErrors) WithGroup(name string) slog.Handler { return onlyErrors{h.Handler.WithGroup(name)} }

@@ -1,0 +1,154 @@
+package api
+
+import (
+	"cmp"
+	"slices"
+
+	"glimpse/proxy/images/importing"
+	"glimpse/registry/image"
+
+	"github.com/valyala/fasthttp"
+)
+
+// importMethods returns the names of the enabled import methods.
+func importMethods(c Config) []string {
+	names := []string{}
+	if c.Import != nil {
+		for _, m := range c.Import.Methods() {
+			names = append(names, string(m))
+		}
+	}
+	return names
+}
+
+// importImage starts a task that imports the data of an image.
+func importImage(r *request) error {
+	body, err := r.readJSONObject()
+	if err != nil {
+		return err
+	}
+	q, err := r.parseImport(body)
+	if err != nil {
+		return err
+	}
+	if q.Image, err = r.loadImportTarget(q.Method); err != nil {
+		return err
+	}
+	if q.Method == importing.GlanceDirect {
+		address, err := r.server.cfg.Import.StageHost(r.ctx, q.Image)
+		if err != nil {
+			return err
+		}
+		if address != "" {
+			resp, ok := r.forward(q.Image, address, body)
+			if !ok {
+				return errNotForwarded
+			}
+			return r.respondForwarded(resp)
+		}
+	}
+	q.Caller, q.IgnoresTask = r.importCaller(), true
+	if _, err := r.server.cfg.Import.Import(r.ctx, q); err != nil {
+		return err
+	}
+	return r.respondEmpty(fasthttp.StatusAccepted)
+}
+
+// loadImportTarget returns the image of the path if the caller may import data with this method. If it also has the
+// wrong status, Glance reports only that. Else the status is checked later: this record may come from a cache.
+func (r *request) loadImportTarget(method importing.Method) (image.Image, error) {
+	m, err := r.loadVisibleImage()
+	if err != nil {
+		return m, err
+	}
+	if method == importing.CopyImage {
+		err = r.authorize("copy_image", m)
+	} else if err = r.authorize("modify_image", m); err == nil {
+		err = r.checkOwner(m)
+	}
+	if err != nil {
+		return m, cmp.Or(importing.CheckImage(m, method), err)
+	}
+	return m, nil
+}
+
+func (r *request) importCaller() importing.Caller {
+	return importing.Caller{
+		UserID: r.caller.UserID, ProjectID: r.caller.ProjectID, Roles: r.caller.Roles,
+		RequestID: r.id, Token: image.Secret(r.header("X-Auth-Token")),
+	}
+}
+
+// parseImport converts the body of an import request.
+func (r *request) parseImport(body map[string]any) (q importing.Request, err error) {
+	method, ok := body["method"].(map[string]any)
+	if !ok {
+		return q, image.Errorf(image.Invalid, "Import request requires a 'method' field.")
+	}
+	name, ok := method["name"].(string)
+	if !ok {
+		return q, image.Errorf(image.Invalid, "Import request requires a 'name' field.")
+	}
+	if !slices.Contains(r.server.documents.importMethods, name) {
+		return q, image.Errorf(image.Invalid, "Unknown import method name '%s'.", truncate(name))
+	}
+	q.Method, q.MustSucceed = importing.Method(name), true
+	for field, to := range map[string]*bool{"all_stores_must_succeed": &q.MustSucceed, "all_stores": &q.AllStores} {
+		if v, ok := body[field]; ok {
+			if *to, ok = v.(bool); !ok {
+				return q, image.Errorf(image.Invalid, "'%s' must be boolean value only", field)
+			}
+		}
+	}
+	for field, to := range map[string]*string{
+		"uri": &q.URI, "glance_region": &q.Remote.Region, "glance_image_id": &q.Remote.ImageID, "glance_service_interface": &q.Remote.Interface,
+		image.CheckFileField: &q.CheckedName,
+	} {
+		if v := method[field]; v != nil {
+			if *to, err = asString(field, v); err != nil {
+				return q, err
+			}
+		}
+	}
+	return q, r.parseStores(body, &q)
+}
+
+// parseStores reads the target stores of an import from the body and the header.
+func (r *request) parseStores(body map[string]any, q *importing.Request) error {
+	if !r.server.isMultiStore() {
+		q.AllStores = false // as in Glance, the stores have no effect
+		if !q.MustSucceed {
+			return image.Errorf(image.Invalid, "All_stores_must_succeed can only be set at a site with several stores.")
+		}
+		return nil
+	}
+	header := r.header("X-Image-Meta-Store")
+	v, inBody := body["stores"]
+	switch {
+	case q.AllStores && (inBody || header != ""):
+		return image.Errorf(image.Invalid, "All_stores parameter can't be used with x-image-meta-store header or stores parameter")
+	case inBody && header != "":
+		return image.Errorf(image.Invalid, "Stores parameter and x-image-meta-store header can't be both specified")
+	case header != "":
+		q.Stores = []string{header}
+	case inBody:
+		list, ok := v.([]any)
+		if !ok {
+			return invalidValue("stores", "a list of store ids")
+		}
+		if err := image.CheckValues("stores", len(list)); err != nil {
+			return err
+		}
+		q.Stores = []string{}
+		for _, item := range list {
+			id, err := asString("stores", item)
+			if err != nil {
+				return err
+			}
+			if !slices.Contains(q.Stores, id) {
+				q.Stores = append(q.Stores, id)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,204 @@
+package api
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"glimpse/proxy/access/links"
+	"glimpse/proxy/api/view"
+	"glimpse/proxy/reports/notifications"
+	"glimpse/proxy/sending/direct"
+	"glimpse/registry/image"
+
+	"github.com/valyala/fasthttp"
+)
+
+// defaultLinkLifetime is for links that a person passes on.
+const defaultLinkLifetime = time.Hour
+
+var errLinksOff = image.Errorf(image.Conflict, "This service makes no links, because its configuration has no links.keys.")
+
+// getTempURL answers Glance's request for a temporary URL, with the checks in Glance's order. The caller downloads the data
+// itself and follows no redirect, so the link names the caller's nearest node.
+func getTempURL(r *request) error {
+	if !r.server.isMultiStore() {
+		return errSingleStore
+	}
+	store, err := r.storeOfPath()
+	if err != nil {
+		return err
+	}
+	//mutate:replace TestSettingsDecideAboutLinks "download_from_store", =>
+	//mutate:replace TestSettingsDecideAboutLinks , "download_image" =>
+	m, err := r.loadForLink("download_from_store", "download_image")
+	if err != nil {
+		return err
+	}
+	//mutate:false TestTempURLAnswersInOrderOfGlance
+	if !slices.Contains(view.StoreIDs(m), store) {
+		return image.Errorf(image.NotFound, "The store %s has no copy of the image.", store)
+	}
+	options := r.server.cfg.Links()
+	if !options.Enabled() {
+		return errLinksOff
+	}
+	//mutate:replace TestLinkIsSignedForItsLifetime , options.MaxLifetime =>
+	//mutate:replace TestLinkIsSignedForItsLifetime min(options.TempURLLifetime, => min(
+	g, err := r.newGrant(m, min(options.TempURLLifetime, options.MaxLifetime))
+	if err != nil {
+		return err
+	}
+	link := r.publicEndpoint() + linkTarget(options, m, g)
+	if node, ok := r.chooseTarget(direct.Download{ImageID: m.ID, Link: true}); ok {
+		link = node.Endpoint + linkTarget(options, m, g) + "&" + ticketParameter + "=" + node.Ticket
+	}
+	return r.respondLink(m, g, store, link)
+}
+
+// getLink makes a link for another machine and a longer time. So the link has the address of the service, not of a node.
+func getLink(r *request) error {
+	//mutate:replace TestSettingsDecideAboutLinks "download_image" =>
+	m, err := r.loadForLink("download_image")
+	if err != nil {
+		return err
+	}
+	options := r.server.cfg.Links()
+	if !options.Enabled() {
+		return errLinksOff
+	}
+	lifetime, err := r.requestedLifetime(options.MaxLifetime)
+	if err != nil {
+		return err
+	}
+	g, err := r.newGrant(m, lifetime)
+	if err != nil {
+		return err
+	}
+	if g.Raw, err = r.linkOption("raw"); err != nil {
+		return err
+	}
+	isShort, err := r.linkOption("short")
+	if err != nil {
+		return err
+	}
+	if g.Raw { // the maker can read the reason for a refusal, and a boot loader can't
+		if _, _, err := r.openDisk(m, false); err != nil {
+			return err
+		}
+	}
+	r.http.Response.Header.Set(linkAddressHeader, "request")
+	if r.server.cfg.PublicEndpoint != "" {
+		r.http.Response.Header.Set(linkAddressHeader, "configured")
+	}
+	if !isShort {
+		return r.respondLink(m, g, "", r.publicEndpoint()+linkTarget(options, m, g))
+	}
+	link := r.publicEndpoint() + linkPrefix + m.ID + "/" + options.SignShort(g) + "/" + linkFileName(m, g)
+	if len(link) > links.MaxShortLength {
+		return image.Errorf(image.Conflict, "The link would have %d characters instead of at most %d. The service needs a shorter address.",
+			len(link), links.MaxShortLength)
+	}
+	return r.respondLink(m, g, "", link)
+}
+
+func (r *request) linkOption(name string) (bool, error) {
+	query := r.http.QueryArgs()
+	if !query.Has(name) {
+		return false, nil
+	}
+	value, err := strconv.ParseBool(string(query.Peek(name)))
+	if err != nil {
+		return false, image.Errorf(image.Invalid, "The parameter %s must be true or false.", name)
+	}
+	return value, nil
+}
+
+func (r *request) requestedLifetime(longest time.Duration) (time.Duration, error) {
+	query := r.http.QueryArgs()
+	if !query.Has("expires_in") {
+		//mutate:replace TestLinkIsSignedForItsLifetime , longest =>
+		return min(defaultLinkLifetime, longest), nil
+	}
+	seconds, ok := parseDigits(string(query.Peek("expires_in")))
+	//mutate:false TestLinkLifetimeIsLimited
+	if limit := int64(longest / time.Second); !ok || seconds < 1 || seconds > limit {
+		return 0, image.Errorf(image.Invalid, "A link can be valid for 1 to %d seconds (links.max_lifetime).", limit)
+	}
+	return time.Duration(seconds) * time.Second, nil
+}
+
+// loadForLink returns the image of the path if the caller may make a link to it. The user's own token must pass the rules.
+// The roles of a service token count only for generate_image_temp_url, so a service gets no images that its user can't have.
+func (r *request) loadForLink(rules ...string) (image.Image, error) {
+	//mutate:replace TestNoRouteRevealsPrivateImageOfAnotherProject r.loadVisibleImage() => r.loadAnyImage(r.server.cfg.Images.Get)
+	m, err := r.loadVisibleImage()
+	if err != nil {
+		return m, err
+	}
+	for _, rule := range rules {
+		if err := r.authorize(rule, m); err != nil {
+			return m, err
+		}
+	}
+	both := r.credentials
+	both.Roles = slices.Clone(both.Roles)
+	for _, role := range both.ServiceRoles {
+		both.Roles = append(both.Roles, strings.ToLower(role))
+	}
+	//mutate:false TestTempURLAnswersInOrderOfGlance
+	if !r.caller.Anonymous && !r.policy.Allows("generate_image_temp_url", both, r.policyTarget(&m)) {
+		return m, image.Errorf(image.Forbidden, "You are not authorized to complete generate_image_temp_url action.")
+	}
+	//mutate:false TestOnlyPermittedCallersGetLinks
+	if m.Status != image.Active {
+		return m, image.Errorf(image.Conflict, "The image is %s. Only active images have links.", m.Status)
+	}
+	return m, nil
+}
+
+// newGrant uses the rights of an admin only if the link needs them. So an admin's link to a public image ends when the
+// owner makes the image private.
+func (r *request) newGrant(m image.Image, lifetime time.Duration) (links.Grant, error) {
+	withoutAdmin := request{server: r.server, ctx: r.ctx, caller: r.caller}
+	visible, err := withoutAdmin.canSeeImage(m)
+	return links.Grant{
+		//mutate:replace TestLinkIsSignedForItsLifetime Add(lifetime) => Add(2 * lifetime)
+		ImageID: m.ID, Created: m.CreatedAt.Unix(), Expires: time.Now().Add(lifetime).Unix(),
+		//mutate:replace TestLinkEndsWithItsImage !visible => (!visible || true)
+		Project: r.caller.ProjectID, User: r.caller.UserID, Admin: r.isAdmin && !visible,
+	}, err
+}
+
+var fileExtension = regexp.MustCompile(`^[a-z0-9]{1,16}$`)
+
+// linkTarget returns the path and the query of a link.
+func linkTarget(options links.Options, m image.Image, g links.Grant) string {
+	return linkPrefix + m.ID + "/" + linkFileName(m, g) + "?" + links.Parameter + "=" + options.Sign(g)
+}
+
+// linkFileName is for programs that choose the format by the name.
+func linkFileName(m image.Image, g links.Grant) string {
+	name := "image"
+	if g.Raw {
+		name += ".raw"
+	} else if m.DiskFormat != nil && fileExtension.MatchString(*m.DiskFormat) {
+		name += "." + *m.DiskFormat
+	}
+	return name
+}
+
+func (r *request) respondLink(m image.Image, g links.Grant, store, link string) error {
+	expires := time.Unix(g.Expires, 0).UTC()
+	if notify := r.server.cfg.OnLink; notify != nil {
+		notify(notifications.Link{ImageID: m.ID, Owner: m.OwnerID(), StoreID: store, ProjectID: g.Project, UserID: g.User, Expires: expires})
+	}
+	body := map[string]any{"image_id": m.ID, "temp_url": link, "expires_at": expires.Format(time.RFC3339)}
+	if store != "" {
+		body["store_id"] = store
+	}
+	r.http.Response.Header.Set("Cache-Control", "no-store")
+	return r.respondJSON(fasthttp.StatusOK, body)
+}

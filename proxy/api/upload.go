@@ -1,0 +1,251 @@
+package api
+
+import (
+	"context"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"glimpse/proxy/images/importing"
+	"glimpse/proxy/images/operations"
+	"glimpse/proxy/images/origin"
+	"glimpse/proxy/sending/clientconn"
+	"glimpse/proxy/sending/compression"
+	"glimpse/registry"
+	"glimpse/registry/base/pause"
+	"glimpse/registry/image"
+
+	"github.com/valyala/fasthttp"
+)
+
+// uploadImage stores the data of an image.
+func uploadImage(r *request) error {
+	return r.receiveImage(r.checkUpload, r.requestedStore(), r.server.cfg.Operations.Upload)
+}
+
+func (r *request) receiveImage(check func() (image.Image, int64, error), target string, store storeFunc) error {
+	var m image.Image
+	var size int64
+	err := r.outlastOutage(func() (err error) { m, size, err = check(); return err })
+	if err == nil {
+		err = r.order().check(r.ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return r.respondNoContent(r.receiveBody(m, size, target, r.trackUpload(store)))
+}
+
+// checkUpload makes all checks without the body, and before it if the client waits for "100 Continue".
+func (r *request) checkUpload() (m image.Image, size int64, err error) {
+	return r.checkImageData("upload_image")
+}
+
+// checkImageData checks the media type, the size, the permission and the status of the image.
+func (r *request) checkImageData(rule string) (m image.Image, size int64, err error) {
+	if r.mediaType() != "application/octet-stream" {
+		return m, 0, image.Errorf(image.Unsupported, "The Content-Type must be application/octet-stream.")
+	}
+	if size, err = r.declaredSize(); err != nil {
+		return m, 0, err
+	}
+	if m, err = r.loadImage(rule); err != nil {
+		return m, 0, err
+	}
+	if m.Status != image.Queued {
+		return m, 0, image.Errorf(image.Conflict, "Image %s is in status '%s': data can be uploaded to a queued image only.", m.ID, m.Status)
+	}
+	if err := r.checkOwner(m); err != nil {
+		return m, 0, err
+	}
+	if size > r.server.cfg.Limits.SizeCap {
+		return m, 0, image.Errorf(image.TooLarge, "Image exceeds the size limit of %d bytes.", r.server.cfg.Limits.SizeCap)
+	}
+	return m, size, nil
+}
+
+const imageSizeHeader = "X-Openstack-Image-Size"
+
+// declaredSize returns Content-Length or, for a chunked or compressed body, X-OpenStack-Image-Size. It is -1 without
+// both.
+func (r *request) declaredSize() (int64, error) {
+	size := int64(r.http.Request.Header.ContentLength())
+	if size == -2 { // the request has no body
+		size = 0
+	}
+	if r.isCompressed() {
+		//mutate:false TestDamagedCompressedUploadActivatesNothing
+		if size == 0 {
+			return 0, image.Errorf(image.Invalid, "A compressed upload needs a body.")
+		}
+		size = -1
+	}
+	h := r.header(imageSizeHeader)
+	if h == "" {
+		return size, nil
+	}
+	n, err := strconv.ParseInt(h, 10, 64)
+	if err != nil || n < 0 || size >= 0 && size != n {
+		return 0, image.Errorf(image.Invalid, "X-OpenStack-Image-Size is not the size of the body.")
+	}
+	return n, nil
+}
+
+// receiveBody passes the body to store. An error closes the connection, because the client may still be sending.
+func (r *request) receiveBody(m image.Image, size int64, target string, store storeFunc) error {
+	u := operations.Upload{Image: m, Body: strings.NewReader(""), Announced: size, Request: r.uploadRequest(size), Store: target, Token: image.Secret(r.header("X-Auth-Token"))}
+	if stream := r.http.RequestBodyStream(); stream != nil {
+		b := r.openUploadBody(stream)
+		defer b.Stop()
+		u.Body, u.Interrupt, u.HasLeft = b, b.Interrupt, b.HasLeft
+	}
+	_, err := store(r.ctx, u)
+	if err != nil {
+		r.http.Response.SetConnectionClose()
+	}
+	return err
+}
+
+// openUploadBody returns the body of the request, and lets the history see its bytes and its waits.
+// A compressed body is decoded first, so that all limits count the bytes of the image.
+func (r *request) openUploadBody(stream io.Reader) *clientconn.Reader {
+	size := int64(r.http.Request.Header.ContentLength())
+	if r.isCompressed() {
+		decoded, _ := r.declaredSize() // the handler has checked it
+		stream, size = compression.Decode(stream, decoded, r.decoder), -1
+	}
+	r.uploadBody = r.server.bodies.NewReader(r.http.Conn(), stream, size, r.caller.ProjectID, r.transfer.Meter())
+	r.transfer.CountWith(&r.uploadBody.Received)
+	return r.uploadBody
+}
+
+// handleExpect handles "Expect: 100-continue". An upload that would be refused is refused
+// before the client sends its body. For all other requests, the client may send the body.
+func (s *Server) handleExpect(http *fasthttp.RequestCtx) int {
+	id, part := parseUploadPath(s.normalizePath(http))
+	check := map[string]func(*request) (image.Image, int64, error){"file": (*request).checkUpload, "stage": (*request).checkStage}[part]
+	if check == nil || !http.IsPut() {
+		return fasthttp.StatusContinue
+	}
+	refused := false
+	http.SetUserValue("id", id)
+	s.serveRequest(http, "PUT /v2/images/{id}/"+part, func(r *request) error {
+		err := r.authenticate()
+		if err == nil {
+			_, _, err = check(r)
+		}
+		if refused = err != nil; refused {
+			r.beginAudit()
+		}
+		r.continued = !refused
+		r.bodyMayFollow = refused // a client that waits too long for the response sends its body anyway
+		return err
+	})
+	if refused {
+		return http.Response.StatusCode()
+	}
+	http.Response.Reset()
+	return fasthttp.StatusContinue
+}
+
+// parseUploadPath returns the image id and the last part of a path below an image, with their escapes.
+func parseUploadPath(path string) (id, part string) {
+	below, ok := strings.CutPrefix(path, "/v2/images/")
+	if !ok {
+		return "", ""
+	}
+	id, part, _ = strings.Cut(below, "/")
+	return id, part
+}
+
+// stageImage stores the data of an image for a later import with the method glance-direct.
+func stageImage(r *request) error { return r.receiveImage(r.checkStage, "", r.server.cfg.Import.Stage) }
+
+// checkStage makes all checks that don't need the body, like checkUpload.
+func (r *request) checkStage() (m image.Image, size int64, err error) {
+	if !slices.Contains(r.server.documents.importMethods, string(importing.GlanceDirect)) {
+		return m, 0, image.Errorf(image.NotFound, "'glance-direct' method is not available at this site.")
+	}
+	return r.checkImageData("modify_image")
+}
+
+// Nova, Cinder and other clients repeat an upload after a lost connection or 503, and keystoneauth after 401. They
+// don't go back to the start of their file, so the second request has only the rest of the image. Only a
+// request id shows this (see arrivals.go), and not all clients send one. So no upload gets these statuses.
+
+// sendsImage reports whether the client may have read a part of an image from its file for this request.
+func (r *request) sendsImage() bool {
+	if !r.http.IsPut() || r.http.RequestBodyStream() == nil {
+		return false
+	}
+	_, part := r.uploadTarget()
+	return part == "file" || part == "stage"
+}
+
+// statusForUpload returns another status for one after which clients would repeat the upload of this request.
+func (r *request) statusForUpload(code int, cause error) int {
+	switch {
+	//mutate:replace TestUploadToMissingFolderIsNotRepeated && !r.repeatsWithRest() =>
+	case origin.LacksFolder(cause) && !r.repeatsWithRest():
+		return code
+	//mutate:false TestUploadDuringOutageIsNotRepeated
+	case code == fasthttp.StatusServiceUnavailable && r.sendsImage():
+		return fasthttp.StatusBadGateway
+	//mutate:false TestUploadWithInvalidTokenIsNotRepeated
+	case code == fasthttp.StatusUnauthorized && r.sendsImage() && r.repeatsWithRest():
+		return fasthttp.StatusForbidden
+	}
+	return code
+}
+
+// repeatsWithRest reports whether the client repeats an upload with only the rest of its file, and announces no size that would
+// reveal the loss.
+func (r *request) repeatsWithRest() bool {
+	agent := r.header("User-Agent")
+	return r.header(imageSizeHeader) == "" && (strings.Contains(agent, "keystoneauth1") || strings.Contains(agent, "python-glanceclient"))
+}
+
+// uploadRequest identifies the upload of this request. size is the announced size, or -1.
+func (r *request) uploadRequest(size int64) registry.UploadRequest {
+	return registry.UploadRequest{ID: r.header(requestIDHeader), Size: size}
+}
+
+// beginForwardedUpload refuses an upload that may continue an interrupted one. A Glance would accept it.
+// It comes before every wait, so that the order of arrival decides.
+func (r *request) beginForwardedUpload() error {
+	if !r.sendsImage() {
+		return nil
+	}
+	size, err := r.declaredSize()
+	if err != nil {
+		return err
+	}
+	id, _ := r.uploadTarget()
+	return r.server.cfg.Upstream.BeginUpload(r.ctx, id, r.uploadRequest(size))
+}
+
+// awaitUpstream lets an upload wait for the end of an outage of the upstream service.
+func (r *request) awaitUpstream() error {
+	if !r.sendsImage() {
+		return nil
+	}
+	return r.outlastOutage(func() error { return r.server.cfg.Upstream.CheckOutage(r.ctx) })
+}
+
+// outlastOutage calls fn again while Keystone or the database do not answer, if the client is sending an image. It returns the
+// last result of fn. The client waits no longer than for a transfer without progress.
+func (r *request) outlastOutage(fn func() error) error {
+	err := fn()
+	if image.KindOf(err) != image.Unavailable || !r.sendsImage() {
+		return err
+	}
+	r.order().share(r.ctx)
+	ctx, cancel := context.WithDeadline(r.ctx, r.start.Add(r.server.cfg.StallTimeout))
+	defer cancel()
+	for wait := 10 * time.Millisecond; image.KindOf(err) == image.Unavailable && pause.For(ctx, wait) == nil; wait = min(2*wait, time.Second) {
+		err = fn()
+	}
+	return err
+}
