@@ -208,29 +208,29 @@ func (s *imageService) openAPI(ctx context.Context) error {
 		s.watchKeystone(k)
 	}
 	s.inBackground(s.shareStoreAccounts)
-	api, err := s.newAPIConfig(ctx, auth)
+	cfg, err := s.newAPIConfig(ctx, auth)
 	if err != nil {
 		return err
 	}
 	if s.importer, err = openImporter(s); err != nil {
 		return err
 	}
-	api.Images, api.Tags, api.Members, api.Metadefs, api.Caches, api.Disks = s.tracer.Images(s.records), s.registry, s.forDownloads(), s.registry, allCaches{s.registry, s.caching}, s.disks
-	api.Operations, api.Import, api.Tasks, api.DeleteKey = s.operations, s.importer, s.registry, s.deleteKey
+	cfg.Images, cfg.Tags, cfg.Members, cfg.Metadefs, cfg.Caches, cfg.Disks = s.tracer.Images(s.records), s.registry, s.forDownloads(), s.registry, allCaches{s.registry, s.caching}, s.disks
+	cfg.Operations, cfg.Import, cfg.Tasks, cfg.DeleteKey = s.operations, s.importer, s.registry, s.deleteKey
 	//mutate:replace TestTokenOfUserReachesOnlyConfiguredGlance s.config.Import.GlanceURLs => nil
-	api.HostGuard, api.GlanceURLs = apiHostGuard(s.config), s.config.Import.GlanceURLs
-	if api.GlanceClient, err = glanceClient(s.Node); err != nil {
+	cfg.HostGuard, cfg.GlanceURLs = apiHostGuard(s.config), s.config.Import.GlanceURLs
+	if cfg.GlanceClient, err = glanceClient(s.Node); err != nil {
 		return err
 	}
-	if api.Properties, err = openImageSchema(s.config.API.ImageSchemaFile); err != nil {
+	if cfg.Properties, err = openImageSchema(s.config.API.ImageSchemaFile); err != nil {
 		return err
 	}
-	s.imageSchema = api.Properties
+	s.imageSchema = cfg.Properties
 	if s.cluster != nil {
 		//mutate:delete cmd/tests/systest.TestOtherNodeRefusesRestOfRefusedUpload
-		api.Peers = upstreamPeers{s.cluster}
+		cfg.Peers = upstreamPeers{s.cluster}
 	}
-	if s.proxy, err = api.New(api); err != nil {
+	if s.proxy, err = api.New(cfg); err != nil {
 		return err
 	}
 	s.cluster.handle(transport.CallUpstream, s.proxy.Answer)

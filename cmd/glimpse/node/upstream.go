@@ -113,13 +113,13 @@ func (u *upstreamCache) openAPI(ctx context.Context) error {
 		auth = u.service.Authenticator(k)
 	}
 	u.watchKeystone(auth)
-	api, err := u.newAPIConfig(ctx, auth)
+	cfg, err := u.newAPIConfig(ctx, auth)
 	if err != nil {
 		return err
 	}
-	api.Upstream, api.Disks, api.Members = u.service, u.service, u.db // no image has members
-	api.HostGuard = apiHostGuard(c)
-	u.proxy, err = api.New(api)
+	cfg.Upstream, cfg.Disks, cfg.Members = u.service, u.service, u.db // no image has members
+	cfg.HostGuard = apiHostGuard(c)
+	u.proxy, err = api.New(cfg)
 	return err
 }
 
