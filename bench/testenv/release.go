@@ -3,11 +3,24 @@ package testenv
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
 )
+
+// releases lists all released versions, the newest first. The tests open the stored data of each one.
+var releases = []struct{ version, commit string }{
+	{"0.10.0", "d7aab389"},
+	{"0.9.0", "cfd601bd"},
+	{"0.8.0", "943ad5ed"},
+	{"0.7.0", "61ea3f5f"},
+	{"0.6.0", "d624f529"},
+	{"0.5.0", "1be9a3f3"},
+	{"0.4.0", "f6c6250a"},
+	{"0.3.0", "5a96a975"},
+	{"0.2.0", "6a90564"},
+	{"0.1.0", "2512499"},
+}
 
 // Release is a released version.
 type Release struct {
@@ -16,47 +29,30 @@ type Release struct {
 	Config string // its glimpse.example.yaml, with the defaults of all keys
 }
 
-// releaseHeading matches the section of a released version in CHANGELOG.md.
-var releaseHeading = regexp.MustCompile(`(?m)^## (\S+) \(commit ([0-9a-f]+)\)$`)
-
-// Releases returns the commits of all released versions, the newest first.
-func Releases(t testing.TB) (commits []string) {
-	t.Helper()
-	for _, m := range releaseHeadings(t) {
-		commits = append(commits, m[2])
+// Releases returns the numbers of all released versions, the newest first.
+func Releases() (versions []string) {
+	for _, r := range releases {
+		versions = append(versions, r.version)
 	}
-	return commits
+	return versions
 }
 
-// ReleaseCommit returns the commit of a released version, such as 0.4.0.
+// ReleaseCommit returns the commit of a version that Releases returns.
 func ReleaseCommit(t testing.TB, version string) string {
 	t.Helper()
-	var known []string
-	for _, m := range releaseHeadings(t) {
-		if m[1] == version {
-			return m[2]
+	for _, r := range releases {
+		if r.version == version {
+			return r.commit
 		}
-		known = append(known, m[1])
 	}
-	t.Fatalf("CHANGELOG.md has no release %q, only %s", version, strings.Join(known, ", "))
+	t.Fatalf("there is no release %q, only %s", version, strings.Join(Releases(), ", "))
 	return ""
 }
 
-func releaseHeadings(t testing.TB) [][]string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(projectRoot(t), "CHANGELOG.md"))
-	check(t, err)
-	all := releaseHeading.FindAllStringSubmatch(string(text), -1)
-	if len(all) == 0 {
-		t.Fatal("CHANGELOG.md names no commit of a release")
-	}
-	return all
-}
-
-// LastRelease returns the commit of the newest released version.
+// LastRelease returns the commit of the newest released version. Only its nodes must work beside those of this version.
 func LastRelease(t testing.TB) string {
 	t.Helper()
-	return Releases(t)[0]
+	return ReleaseCommit(t, Releases()[0])
 }
 
 // ReadFiles returns the text of those files of the release that match a pattern, one after the other.

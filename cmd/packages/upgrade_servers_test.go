@@ -67,7 +67,7 @@ func TestNoUpgradeAsksAboutTheConfiguration(t *testing.T) {
 	for version := range releasesWithConffile {
 		released := "dpkg -i /packages/" + version + ".deb"
 		m.run(t, released+" && "+edit)
-		keeps(upgrade, released) // also the way back
+		keeps(upgrade)
 		purge()
 	}
 	m.run(t, "dpkg -i /packages/0.3.0.deb && rm "+config)

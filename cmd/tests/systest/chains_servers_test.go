@@ -29,12 +29,11 @@ func repeatUntilRelayed(t *testing.T, what string, nodes []*testenv.Node, downlo
 	})
 }
 
-// Each chunk has its own owner, so the nodes of releases are both owners and readers. 0.5.0 knows no chains.
+// Each chunk has its own owner, so the nodes of the release are both owners and readers.
 func TestDownloadsJoinChainsBesideLastRelease(t *testing.T) {
 	t.Parallel()
-	r := newUpgrade(t, testenv.ReleaseCommit(t, "0.5.0"))
-	last := testenv.BuildRelease(t, testenv.LastRelease(t)).Binary
-	for _, program := range []string{r.old, r.new, last, r.new} {
+	r := newUpgrade(t)
+	for _, program := range []string{r.old, r.new, r.old, r.new} {
 		r.bin = program
 		r.scalingCluster.start(append([]string{compressBoth}, webStore...)...)
 	}
@@ -88,7 +87,7 @@ func TestDownloadsJoinChainsBesideLastRelease(t *testing.T) {
 
 func TestOthersReadStoreForNodeWithLowSendRate(t *testing.T) {
 	t.Parallel()
-	r := newUpgrade(t, testenv.Releases(t)[0])
+	r := newUpgrade(t)
 	r.bin = r.new
 	start := func(sets ...string) *testenv.Node { return r.scalingCluster.start(append(sets, webStore...)...) }
 	fast, _ := start("node.weight=1"), start("node.weight=1")

@@ -35,7 +35,7 @@ func examineMistakes(t *testing.T, start func(testing.TB, ...string) *testenv.No
 func TestDoctorNamesMistakesWithSwift(t *testing.T) {
 	s := testenv.Swift(t)
 	sound := []string{
-		"stores.obj.type=swift", "stores.obj.auth_version=1", "stores.obj.auth_address=" + s.AuthURL, "stores.obj.user=" + s.User,
+		"stores.obj.type=swift", "stores.obj.auth_version=1", "stores.obj.auth_url=" + s.AuthURL, "stores.obj.user=" + s.User,
 		"stores.obj.key=" + s.Key, "stores.obj.container=doctor", "stores.obj.create_container_on_put=true",
 	}
 	examineMistakes(t, testenv.Glimpse, sound,

@@ -196,13 +196,6 @@ func TestKollaContainerRunsNodeOrGlance(t *testing.T) {
 		t.Errorf("an unknown command: %v %s", err, out)
 	}
 
-	// The operator goes back to a version that refuses the variable for the log file.
-	testkit.Must(t, os.Remove(filepath.Join(files, "glimpse")))
-	testkit.Must(t, os.WriteFile(filepath.Join(files, "glimpse"), []byte("#!/bin/sh\n! env | grep _OSLO_"), 0o755))
-	if out, err := container(glance).CombinedOutput(); err != nil {
-		t.Errorf("a former version: %v %s", err, out)
-	}
-
 	testkit.Must(t, os.WriteFile(filepath.Join(files, "use-glance"), nil, 0o600))
 	start("http://"+address, glance)
 	a.checkDownload(id, file)

@@ -15,7 +15,7 @@ func largeStores(t *testing.T) (ids, sets []string) {
 	swift := testenv.Swift(t)
 	ids, sets = []string{"main", "swift"}, []string{
 		"stores.main.thin_provisioning=true",
-		"stores.swift.type=swift", "stores.swift.auth_version=1", "stores.swift.auth_address=" + swift.AuthURL, "stores.swift.user=" + swift.User,
+		"stores.swift.type=swift", "stores.swift.auth_version=1", "stores.swift.auth_url=" + swift.AuthURL, "stores.swift.user=" + swift.User,
 		"stores.swift.key=" + swift.Key, "stores.swift.container=large", "stores.swift.create_container_on_put=true",
 	}
 	if testenv.HasCeph(t) {

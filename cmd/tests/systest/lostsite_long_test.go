@@ -59,5 +59,5 @@ func TestDestroyedSiteLosesLocationsAndKeepsData(t *testing.T) {
 		s.checkDownload(only, files[only])
 	}
 	returnWith(testenv.Binary(t), late)
-	returnWith(testenv.BuildRelease(t, testenv.ReleaseCommit(t, "0.5.0")).Binary, golden) // has no store abandon
+	returnWith(testenv.BuildRelease(t, testenv.LastRelease(t)).Binary, golden)
 }

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
-	"syscall"
 	"testing"
 
 	"glimpse/bench/testenv"
@@ -16,13 +14,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lastWithoutParkedReads is the last release whose mount keeps all waiting reads in slots.
+// lastWithoutParkedReads is the last release whose mount keeps all waiting reads in slots. A mount outlives
+// upgrades, so a mount that this release has begun may still run.
 const lastWithoutParkedReads = "0.9.0"
 
 func TestMountIsUpgradedAndRolledBackUnderGuests(t *testing.T) {
 	const mib = 1 << 20
-	old, n := testenv.BuildRelease(t, testenv.ReleaseCommit(t, lastWithoutParkedReads)).Binary, testenv.Glimpse(t)
-	h := startHypervisor(t, old, "--endpoint", n.URL(""))
+	first := testenv.BuildRelease(t, testenv.ReleaseCommit(t, lastWithoutParkedReads)).Binary
+	old, n := testenv.BuildRelease(t, testenv.LastRelease(t)).Binary, testenv.Glimpse(t)
+	h := startHypervisor(t, first, "--endpoint", n.URL(""))
 	complete, sick := h.open(uploadDisk(on(t, n.API), 2*mib)), h.open(uploadDisk(on(t, n.API), 80*mib))
 	h.complete(complete.id)
 	testkit.Must(t, os.WriteFile(h.file("downloaded"), complete.content, 0o644))
@@ -67,11 +67,11 @@ func TestMountIsUpgradedAndRolledBackUnderGuests(t *testing.T) {
 	awaitRequests(2048 * 16)
 	checkOthers("while 2 GiB of reads wait")
 
-	h.install(old) // would lose most of these reads
-	testkit.Must(t, syscall.Kill(h.worker(), syscall.SIGKILL))
-	testkit.WaitUntil(t, "the refusal", func() bool { return strings.Contains(h.log(), "install that version again") })
-	h.install(n.Binary())
-	checkOthers("after the refused rollback")
+	for _, version := range []string{old, n.Binary()} {
+		h.install(version)
+		h.killWorker()
+		checkOthers("while 2 GiB of reads wait for " + version)
+	}
 	n.Start()
 	h.await("one of many reads", many...)
 

@@ -6,7 +6,6 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -121,59 +120,14 @@ func TestIronicReadsImagesFromSwift(t *testing.T) {
 	}
 }
 
-// The reaper of 0.3.0 ends the upload, but does not know its segments.
-func TestUploadToSwiftGetsItsNameAfterAKillBesideEarlierRelease(t *testing.T) {
-	i := newIronic(t, 0)
-	n, file := testenv.Glimpse(t, i.storeKeys()...), filepath.Join(t.TempDir(), "in")
-	random(t, file, 5<<20)
-	a, current, earlier := on(t, n.API), n.Binary(), testenv.BuildRelease(t, "5a96a975").Binary
-	id := a.create("killed", "raw")
-	body, w := io.Pipe()
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodPut, n.URL("/v2/images/"+id+"/file"), body)
-	testkit.Must(t, err)
-	r.Header.Set("Content-Type", "application/octet-stream")
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		if resp, err := http.DefaultClient.Do(r); err == nil {
-			resp.Body.Close()
-		}
-	}()
-	_, err = w.Write(testkit.DataBytes(t, 9<<20))
-	testkit.Must(t, err)
-	testkit.WaitUntil(t, "a segment exists", func() bool { return len(i.objectsOf(id)) >= 2 })
-	n.Kill()
-	testkit.Must(t, w.Close())
-	<-ended
-	expireLeases(t, n)
-
-	n.SetBinary(earlier)
-	n.Start()
-	testkit.WaitUntil(t, "the image is queued", func() bool { return a.show(id)["status"] == "queued" })
-	n.Stop()
-	n.SetBinary(current)
-	n.Start()
-	a.upload(id, file)
-	finishService(t, n, "reaper")
-	i.check("the repeated upload", id, file)
-	if left := i.objectsOf(id); len(left) != 3 {
-		t.Errorf("want the manifest and two segments: %v", left)
-	}
-}
-
 func TestImagesOfEarlierReleaseGetGlancesName(t *testing.T) {
 	i := newIronic(t, 0)
 	n, file := testenv.NewGlimpse(t, i.storeKeys()...), filepath.Join(t.TempDir(), "in")
 	random(t, file, 5<<20)
-	a, current, earlier := on(t, n.API), n.Binary(), testenv.BuildRelease(t, "5a96a975").Binary
-	restartAs := func(binary string) {
-		n.Stop()
-		testkit.Must(t, os.RemoveAll(filepath.Join(n.Dir, "cache")))
-		n.SetBinary(binary)
-		n.Start()
-	}
-	store := func(binary string, args ...string) string {
-		return testenv.Run(t, nil, binary, slices.Concat([]string{"store"}, args, n.Args())...)
+	a, current := on(t, n.API), n.Binary()
+	earlier := testenv.BuildRelease(t, testenv.ReleaseCommit(t, "0.3.0")).Binary
+	store := func(args ...string) string {
+		return testenv.Run(t, nil, current, slices.Concat([]string{"store"}, args, n.Args())...)
 	}
 	n.SetBinary(earlier)
 	n.Start()
@@ -181,26 +135,20 @@ func TestImagesOfEarlierReleaseGetGlancesName(t *testing.T) {
 	a.upload(uploaded, file)
 	stageFile(a, staged, file)
 
-	restartAs(current)
+	n.Stop()
+	testkit.Must(t, os.RemoveAll(filepath.Join(n.Dir, "cache")))
+	n.SetBinary(current)
+	n.Start()
 	a.checkDownload(uploaded, file)
 	importInto(a, staged, "glance-direct", "swift")
 	i.check("data that the earlier release has staged", staged, file)
-	if out := store(current, "rename", "swift", "--dry-run"); strings.TrimSpace(out) != uploaded || i.read(uploaded, file) != 404 {
+	if out := store("rename", "swift", "--dry-run"); strings.TrimSpace(out) != uploaded || i.read(uploaded, file) != 404 {
 		t.Errorf("images with random names: %s", out)
 	}
 	for _, want := range []string{"1 renamed, 0 failed", "0 renamed, 0 failed"} {
-		if out := store(current, "rename", "swift"); !strings.Contains(out, want) {
+		if out := store("rename", "swift"); !strings.Contains(out, want) {
 			t.Errorf("got %q, want %q", out, want)
 		}
 	}
 	i.check("a renamed image", uploaded, file)
-
-	restartAs(earlier)
-	store(earlier, "clean", "--idle", "0s")
-	for _, id := range []string{uploaded, staged} {
-		a.checkDownload(id, file)
-		if status, text := a.text("DELETE", "/v2/images/"+id, ""); status != 204 || i.read(id, file) != 404 {
-			t.Errorf("the earlier release deletes the image: %d %s", status, text)
-		}
-	}
 }

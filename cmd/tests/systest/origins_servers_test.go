@@ -42,9 +42,9 @@ func comparedStores(t *testing.T, folder string) []comparedStore {
 		},
 		{
 			id: "user", kind: "swift",
-			glance: append(glanceSwift("user"), "swift_store_auth_version=1", "swift_store_auth_address="+login, "swift_store_user="+swift.User,
+			glance: append(glanceSwift("user"), "swift_store_auth_version=1", "swift_store_auth_url="+login, "swift_store_user="+swift.User,
 				"swift_store_key="+swift.Key, "swift_store_cacert="+cert),
-			glimpse: append(ourSwift("user"), "auth_version=1", "auth_address="+login, "user="+swift.User, "key="+swift.Key, "cacert="+cert),
+			glimpse: append(ourSwift("user"), "auth_version=1", "auth_url="+login, "user="+swift.User, "key="+swift.Key, "cacert="+cert),
 			in:      objects(swift, "user"), pieces: segments(swift, "user"),
 			old: []form{
 				{from: "swift+https://test%3Atester:", to: "swift://test:tester:"},
@@ -110,8 +110,8 @@ func cephGateway(t *testing.T) []comparedStore {
 		},
 		{
 			id: "port", kind: "swift",
-			glance:  append(glanceSwift("port"), "swift_store_auth_version=1", "swift_store_auth_address="+swift.AuthURL, "swift_store_user="+swift.User, "swift_store_key="+swift.Key),
-			glimpse: append(ourSwift("port"), "auth_version=1", "auth_address="+swift.AuthURL, "user="+swift.User, "key="+swift.Key, "conditional_put=false"),
+			glance:  append(glanceSwift("port"), "swift_store_auth_version=1", "swift_store_auth_url="+swift.AuthURL, "swift_store_user="+swift.User, "swift_store_key="+swift.Key),
+			glimpse: append(ourSwift("port"), "auth_version=1", "auth_url="+swift.AuthURL, "user="+swift.User, "key="+swift.Key, "conditional_put=false"),
 			in:      objects(swift, "port"), pieces: segments(swift, "port"),
 			old: []form{{from: "img%3Aswift:", to: "img:swift:"}, {}},
 		},

@@ -47,7 +47,7 @@ func TestWayBackNamesAllNewKeys(t *testing.T) {
 	steps, _, _ = strings.Cut(steps, "\n## ")
 	named, dir := quotedKey.FindAllStringSubmatch(steps, -1), t.TempDir()
 	file := filepath.Join(dir, "glimpse.yaml")
-	program := testenv.BuildRelease(t, testenv.ReleaseCommit(t, "0.4.0")).Binary // later releases know all its keys
+	program := testenv.BuildRelease(t, testenv.LastRelease(t)).Binary
 	isUnknown := func(key, storeType string) bool {
 		testkit.Must(t, os.WriteFile(file, []byte(fileWithKey(key, storeType)), 0o600))
 		_, err := testenv.TryRun(t, nil, program, "policy", "list", "--changed", "--config", file, "--set", "data_dir="+dir)

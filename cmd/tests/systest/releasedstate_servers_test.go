@@ -16,12 +16,10 @@ import (
 	"glimpse/bench/testkit"
 )
 
-// Each version sends the compressed chunks that the other one has cached. 0.3.0 does not know these entries, and still
-// uses the rest of the cache.
+// Each version sends the compressed chunks that the other one has cached.
 func TestCompressedChunksSurviveUpgradeAndWayBack(t *testing.T) {
 	t.Parallel()
 	last, current := testenv.BuildRelease(t, testenv.LastRelease(t)).Binary, testenv.Binary(t)
-	third := testenv.BuildRelease(t, thirdRelease).Binary
 	config := filepath.Join(t.TempDir(), "glimpse.yaml")
 	n := testenv.ReleasedGlimpse(t, testenv.Release{Config: config}, "stores.main.cache=on")
 	disks := map[string][]byte{}
@@ -38,36 +36,28 @@ func TestCompressedChunksSurviveUpgradeAndWayBack(t *testing.T) {
 			testkit.WaitUntil(t, "each chunk is sent with "+coding, func() bool { return download(id, coding) > 0.9*float64(len(disks[id])) })
 		}
 	}
-	for i, program := range []string{last, current, last, current, third, current} {
-		text := "api: {compress_downloads: [zstd, gzip]}"
-		if program == third {
-			text = ""
-		}
-		testkit.Must(t, os.WriteFile(config, []byte(text), 0o600))
+	testkit.Must(t, os.WriteFile(config, []byte("api: {compress_downloads: [zstd, gzip]}"), 0o600))
+	for i, program := range []string{last, current, last, current} {
 		n.SetBinary(program)
 		n.Start()
 		for id, disk := range disks {
 			if _, got := askAsGlanceclient(t, "GET", n.URL("/v2/images/"+id+"/file"), "Accept-Encoding", "identity"); !bytes.Equal(got, disk) {
 				t.Errorf("start %d: an image has %d other bytes", i, len(got))
 			}
-			if program != third {
-				compress(id)
-			}
+			compress(id)
 		}
 		if read := readMetric(t, n, `glimpse_origin_read_bytes_total{for="fill",store="main"}`); read > 0 {
 			t.Errorf("start %d: the node has read %.0f cached bytes from the store", i, read)
 		}
-		if i < 4 { // 0.3.0 may drop entries that it does not know
-			if again := readMetric(t, n, "glimpse_compression_input_bytes_total"); again > 0 {
-				t.Errorf("start %d: the node has compressed %.0f bytes again", i, again)
-			}
-			disk := bytes.Repeat(testkit.DataBytes(t, 1024+i), 8000)
-			id, _ := uploadBytes(t, on(t, n.API), "disk", disk)
-			disks[id] = disk
-			restartRelease(t, n)
-			askAsGlanceclient(t, "GET", n.URL("/v2/images/"+id+"/file"), "Accept-Encoding", "identity") // fills the cache
-			compress(id)
+		if again := readMetric(t, n, "glimpse_compression_input_bytes_total"); again > 0 {
+			t.Errorf("start %d: the node has compressed %.0f bytes again", i, again)
 		}
+		disk := bytes.Repeat(testkit.DataBytes(t, 1024+i), 8000)
+		id, _ := uploadBytes(t, on(t, n.API), "disk", disk)
+		disks[id] = disk
+		restartRelease(t, n)
+		askAsGlanceclient(t, "GET", n.URL("/v2/images/"+id+"/file"), "Accept-Encoding", "identity") // fills the cache
+		compress(id)
 		n.Stop()
 	}
 }

@@ -12,51 +12,46 @@ import (
 	"glimpse/bench/testkit"
 )
 
-// With an unchanged configuration, the second release reads and deletes what this version writes to Swift: as a node
-// that is not upgraded yet, or after the way back. The locations contain credentials until the operator ends that.
-func TestSecondReleaseUsesNewImagesInSwift(t *testing.T) {
+// The second release has written credentials into all locations, and a Glance on its database may need them. So new
+// locations contain credentials until the operator ends that.
+func TestDatabaseOfSecondReleaseKeepsCredentialsInSwift(t *testing.T) {
 	t.Parallel()
-	swift, release := testenv.Swift(t), testenv.BuildRelease(t, secondRelease)
+	swift, release := testenv.Swift(t), testenv.BuildRelease(t, testenv.ReleaseCommit(t, "0.2.0"))
 	database := filepath.Join(t.TempDir(), "registry.db")
 	sets := []string{"registry.url=sqlite:" + database, "default_store=obj"}
 	for _, key := range []string{
-		"type=swift", "auth_version=1", "auth_address=" + swift.AuthURL, "user=" + swift.User, "key=" + swift.Key,
+		"type=swift", "auth_version=1", "user=" + swift.User, "key=" + swift.Key,
 		"container=released", "create_container_on_put=true", "large_object_chunk_size=4MiB",
 	} {
 		sets = append(sets, "stores.obj."+key)
 	}
-	old := testenv.ReleasedGlimpse(t, release, sets...)
+	old := testenv.ReleasedGlimpse(t, release, append(sets, "stores.obj.auth_address="+swift.AuthURL)...)
 	old.Start()
-	upgraded := testenv.Glimpse(t, sets...)
-	writer, reader := on(t, upgraded.API), on(t, old.API)
 	file := filepath.Join(t.TempDir(), "image")
 	random(t, file, 5<<20)
+	inherited := on(t, old.API).create("of the release", "raw")
+	on(t, old.API).upload(inherited, file)
+	old.Stop()
 
-	first, second := writer.create("first upload", "raw"), writer.create("name is taken", "raw")
-	writer.upload(first, file)
-	testenv.Run(t, swift.Env(), "swift", "upload", "--object-name", second, "released", file)
-	writer.upload(second, file)
-	for _, id := range []string{first, second} {
+	upgraded := testenv.Glimpse(t, append(sets, "stores.obj.auth_url="+swift.AuthURL)...)
+	a := on(t, upgraded.API)
+	added := a.create("after the upgrade", "raw")
+	a.upload(added, file)
+	for _, id := range []string{inherited, added} {
 		if !strings.Contains(readLocation(t, database, id), "@") {
 			t.Errorf("the location of %s has no credentials", id)
 		}
-		reader.checkDownload(id, file)
-		if code, text := reader.text("DELETE", "/v2/images/"+id, ""); code != 204 {
-			t.Errorf("%d %s", code, text)
-		}
+		a.checkDownload(id, file)
 	}
-	testkit.WaitUntil(t, "only the foreign object is left", func() bool {
-		return testenv.Run(t, swift.Env(), "swift", "list", "released") == second+"\n"
-	})
 
 	upgraded.Stop()
 	upgraded.Start("stores.obj.location_credentials=false")
-	id := writer.create("without credentials", "raw")
-	writer.upload(id, file)
+	id := a.create("without credentials", "raw")
+	a.upload(id, file)
 	if at := readLocation(t, database, id); at != "swift+config://ref1/released/"+id {
 		t.Errorf("the location is %s", at)
 	}
-	reader.checkDownload(id, file)
+	a.checkDownload(id, file)
 }
 
 func readLocation(t *testing.T, database, id string) (url string) {

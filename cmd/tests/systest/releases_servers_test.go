@@ -15,29 +15,22 @@ import (
 	"glimpse/bench/testkit"
 )
 
-// Commits of releases that differ from the later ones. docs/upgrading.md names the releases of these tests.
-const (
-	firstRelease  = "2512499"  // 0.1.0 has no backups, no disks on hypervisors, and no rolling upgrade
-	secondRelease = "6a90564"  // 0.2.0 writes credentials into locations
-	thirdRelease  = "5a96a975" // 0.3.0 compresses no downloads, and has no roster
-)
+// firstRelease has no backups, and no disks on hypervisors.
+const firstRelease = "0.1.0"
 
-// The numbers of releases that each run upgrades. The long tests upgrade the others.
-const (
-	recentReleases = 3 // a single node with its data
-	recentClusters = 1 // a cluster, node by node
-)
+// recentReleases is the number of releases whose data each run upgrades. The long tests upgrade the others.
+const recentReleases = 3
 
 func TestDataOfRecentReleasesIsUpgraded(t *testing.T) {
 	t.Parallel()
-	checkUpgrades(t, testenv.Releases(t)[:recentReleases])
+	checkUpgrades(t, testenv.Releases()[:recentReleases])
 }
 
-func checkUpgrades(t *testing.T, commits []string) {
-	for _, commit := range commits {
-		t.Run(commit, func(t *testing.T) {
+func checkUpgrades(t *testing.T, versions []string) {
+	for _, version := range versions {
+		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			checkUpgrade(t, commit, commit != firstRelease)
+			checkUpgrade(t, version)
 		})
 	}
 }
@@ -71,11 +64,11 @@ func checkReadingCommands(t *testing.T, n *testenv.Node, id string) {
 var changelogStep = regexp.MustCompile("`(?:glimpse ([^`]+)|([a-z_.]+): ([^`]+))`")
 
 // checkChangelog tries the commands and settings that the changelog names for the versions after a release.
-func checkChangelog(t *testing.T, n *testenv.Node, commit string) {
+func checkChangelog(t *testing.T, n *testenv.Node, version string) {
 	t.Helper()
 	text, err := os.ReadFile("../../../CHANGELOG.md")
 	testkit.Must(t, err)
-	later, _, _ := strings.Cut(string(text), "(commit "+commit+")")
+	later, _, _ := strings.Cut(string(text), "\n## "+version)
 	fill := strings.NewReplacer("STORE", "main", "FILE", filepath.Join(t.TempDir(), "file"))
 	for _, m := range changelogStep.FindAllStringSubmatch(later, -1) {
 		if m[1] != "" {
@@ -93,8 +86,8 @@ func checkChangelog(t *testing.T, n *testenv.Node, commit string) {
 	}
 }
 
-// restartRelease empties the memory of a released version. Up to 0.6.0, an upload can leave unusable chunks on disk.
-// The next download then replaces them.
+// restartRelease empties the memory of a released version. In some releases, an upload can leave unusable chunks on
+// disk. The next download then replaces them.
 func restartRelease(t *testing.T, n *testenv.Node) {
 	t.Helper()
 	if n.Binary() != testenv.Binary(t) {
@@ -103,15 +96,27 @@ func restartRelease(t *testing.T, n *testenv.Node) {
 	}
 }
 
-// checkUpgrade starts a node with the configuration of a release, upgrades it, returns it to the release, and upgrades
-// it again. Each version uses the images and the cache of the other one. With hasHosts, also the backups of the
-// release and the data on a hypervisor.
-func checkUpgrade(t *testing.T, commit string, hasHosts bool) {
+// formerKey matches a line in the example configurations of the first releases. The changelog says to remove it.
+var formerKey = regexp.MustCompile(`(?m)^ +enabled_import_methods: \[\].*\n`)
+
+// checkUpgrade starts a node with the configuration of a release, and upgrades it. The node then returns to the last
+// release, or only restarts if it comes from an older one. Each version uses the images and the cache of the version
+// before it, and also the backups and the data on a hypervisor.
+func checkUpgrade(t *testing.T, version string) {
 	t.Helper()
-	release, current := testenv.BuildRelease(t, commit), testenv.Binary(t)
+	release, current := testenv.BuildRelease(t, testenv.ReleaseCommit(t, version)), testenv.Binary(t)
+	programs, hasHosts := []string{release.Binary, current, current}, version != firstRelease
+	canGoBack := release.Commit == testenv.LastRelease(t)
+	if canGoBack {
+		programs = []string{release.Binary, current, release.Binary, current}
+	}
+	config, err := os.ReadFile(release.Config)
+	testkit.Must(t, err)
+	release.Config = filepath.Join(t.TempDir(), "glimpse.yaml")
+	testkit.Must(t, os.WriteFile(release.Config, formerKey.ReplaceAll(config, nil), 0o600))
 	n := testenv.ReleasedGlimpse(t, release, "stores.main.cache=on")
 	a, images, backup := on(t, n.API), map[string]string{}, filepath.Join(t.TempDir(), "backup")
-	for i, program := range []string{release.Binary, current, release.Binary, current} {
+	for i, program := range programs {
 		n.SetBinary(program)
 		n.Start()
 		for id, file := range images {
@@ -133,23 +138,28 @@ func checkUpgrade(t *testing.T, commit string, hasHosts bool) {
 		if hasHosts && program != current {
 			runOn(t, n, program, "db backup", fmt.Sprint(backup, i))
 		}
-		if i == 3 {
-			checkChangelog(t, n, commit)
+		if i == len(programs)-1 {
+			checkChangelog(t, n, version)
 		}
 		folder := t.TempDir()
 		if hasHosts {
 			checkAttached(t, program, n, folder, id, file)
 		}
 		n.Stop()
-		if hasHosts && i < 2 { // the other version needs no node
+		if hasHosts && i == 0 || canGoBack && i == 1 { // the other version needs no node
 			checkAttached(t, []string{current, release.Binary}[i], n, folder, id, file)
 		}
 	}
 	if !hasHosts {
 		return
 	}
-	// After the way back, a release before 0.4.0 refuses its own backup. This version restores the backup for it.
-	for i, program := range map[int]string{0: current, 2: release.Binary} {
+	for i, program := range programs {
+		if program == current { // has written no backup
+			continue
+		}
+		if i == 0 {
+			program = current
+		}
 		moved := "registry.url=" + testenv.MariaDB(t)
 		runOn(t, n, current, "db restore", "--set", moved, fmt.Sprint(backup, i))
 		n.SetBinary(program)

@@ -137,7 +137,7 @@ func TestRottedByteIsNotSharedWithoutManifest(t *testing.T) {
 // Release 0.3.0 caches the rotted chunk for both images.
 func TestWrongChunkOfEarlierReleaseIsDropped(t *testing.T) {
 	t.Parallel()
-	old := testenv.BuildRelease(t, "5a96a975").Binary
+	old := testenv.BuildRelease(t, testenv.ReleaseCommit(t, "0.3.0")).Binary
 	for _, finder := range []string{"download", "cache verify"} {
 		r := newRottedTwins(t, old)
 		if got := r.readInOutage(r.rotted); got != "wrong" {

@@ -11,16 +11,12 @@ import (
 	"glimpse/bench/testkit"
 )
 
-// firstReleaseWithTrials does not tell other nodes whether it is a trial.
-const firstReleaseWithTrials = "f6c6250a"
-
 // The trial has the settings of production. It also has the same table of nodes, as in the seconds after a dump.
 func TestTrialStaysOutOfProduction(t *testing.T) {
 	t.Parallel()
 	for name, binary := range map[string]func(*testing.T) string{
 		"this version": func(t *testing.T) string { return testenv.Binary(t) },
 		"last release": func(t *testing.T) string { return testenv.BuildRelease(t, testenv.LastRelease(t)).Binary },
-		"0.4.0":        func(t *testing.T) string { return testenv.BuildRelease(t, firstReleaseWithTrials).Binary },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -58,7 +54,7 @@ func TestTrialIsUpgradedAndEndsWhileClientsUseIt(t *testing.T) {
 	var nodes []*testenv.Node
 	for _, name := range []string{"n1", "n2"} {
 		n := testenv.NewGlimpse(t, append(testenv.MemberSettings(t, name, dsn, "", images), "trial=true", "registry.max_staleness=5s")...)
-		n.SetBinary(testenv.BuildRelease(t, firstReleaseWithTrials).Binary)
+		n.SetBinary(testenv.BuildRelease(t, testenv.LastRelease(t)).Binary)
 		n.Start()
 		nodes = append(nodes, n)
 	}

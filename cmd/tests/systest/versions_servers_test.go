@@ -20,21 +20,19 @@ import (
 	"glimpse/bench/testkit"
 )
 
-// A cluster is upgraded node by node while clients use it, and returned: from a recent release to
+// A cluster is upgraded node by node while clients use it, and returned: from the last release to
 // this version. No request fails. With every combination of versions, the store is read once, writes are
 // visible on all nodes immediately, and no node reports invalid messages. The same is true with an edge zone.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	for _, commit := range testenv.Releases(t)[:recentClusters] {
-		t.Run("from "+commit, func(t *testing.T) {
-			t.Parallel()
-			newUpgrade(t, commit).roll()
-		})
-		t.Run("an edge zone beside "+commit, func(t *testing.T) {
-			t.Parallel()
-			newUpgrade(t, commit).addEdgeZone()
-		})
-	}
+	t.Run("upgrade and way back", func(t *testing.T) {
+		t.Parallel()
+		newUpgrade(t).roll()
+	})
+	t.Run("an edge zone", func(t *testing.T) {
+		t.Parallel()
+		newUpgrade(t).addEdgeZone()
+	})
 }
 
 func (r *upgrade) addEdgeZone() {
@@ -58,9 +56,9 @@ type upgrade struct {
 	moved  float64 // bytes that other nodes have sent to starting nodes
 }
 
-func newUpgrade(t *testing.T, commit string) *upgrade {
+func newUpgrade(t *testing.T) *upgrade {
 	t.Helper()
-	older, newer := testenv.BuildRelease(t, commit).Binary, testenv.Binary(t)
+	older, newer := testenv.BuildRelease(t, testenv.LastRelease(t)).Binary, testenv.Binary(t)
 	s := &scalingCluster{t: t, dsn: testenv.MariaDB(t), images: t.TempDir()}
 	smallExtents(t, older, s.dsn)
 	return &upgrade{

@@ -24,7 +24,6 @@ const (
 	GroupBytesLimit  = groupBytesLimit
 	LogBytesLimit    = logBytesLimit
 	IncompleteMark   = incompleteMark
-	RunMarkPrefix    = runMarkPrefix
 	LoadRows         = loadRows
 )
 

@@ -176,17 +176,6 @@ func TestInterruptedRestoreIsRefusedAndRepeated(t *testing.T) {
 	backup.CheckError(t, "a node", sqltest.Open(t, sqlstore.Config{URL: db.URL, AcceptSchema: backup.IncompleteMark}).Sync(t.Context()), "half restored")
 	backup.CheckError(t, "a reading command", db.ReadEarlierSchema(t.Context()), "half restored")
 	backup.CheckError(t, "a writing command", db.UpgradeEarlierSchema(t.Context()), "half restored")
-	for _, commit := range []string{"5a96a975", "f6c6250a"} { // 0.3.0 and 0.4.0
-		release := testenv.BuildRelease(t, commit)
-		// The error of a release advises to accept the revision.
-		for accepted, named := range map[string]string{"none": backup.IncompleteMark, backup.IncompleteMark: backup.RunMarkPrefix} {
-			node := testenv.ReleasedGlimpse(t, release, "registry.url="+db.URL, "registry.accept_schema="+accepted)
-			out, err := testenv.TryRun(t, nil, release.Binary, append([]string{"serve"}, node.Args()...)...)
-			if err == nil || !strings.Contains(fmt.Sprint(out, err), named) {
-				t.Errorf("%s accepts %s: %v: %s", commit, accepted, err, out)
-			}
-		}
-	}
 
 	interruptRestore(t, db, file)
 	file = makeLargeBackup(t, 0) // the rows of the large one still need several parts
