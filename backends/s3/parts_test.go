@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"errors"
 	"io"
 	"net/http"
 	"sync/atomic"
@@ -52,6 +53,32 @@ func TestPartsAreSignedForServersWithoutChecksums(t *testing.T) {
 				t.Errorf("%d parts were signed, %d were not", signed.Load(), unsigned.Load())
 			}
 		})
+	}
+}
+
+// A slow server needs seconds for the repeated part. The parts that begin meanwhile must not travel twice too.
+func TestNextPartIsSignedWhileUnconfirmedPartIsRepeated(t *testing.T) {
+	var unsigned atomic.Int64
+	repeating, done := make(chan struct{}), make(chan struct{})
+	s, _ := startFaultyServer(t, func(w http.ResponseWriter, r *http.Request) {
+		if beginsUpload(w, r) {
+			return
+		}
+		if r.Header.Get("X-Amz-Content-Sha256") == "UNSIGNED-PAYLOAD" {
+			unsigned.Add(1)
+		} else if r.URL.Query().Get("partNumber") == "1" {
+			close(repeating)
+			<-done
+		}
+		answerObject(200, nil)(w, r)
+	})
+	w := createObject(t, t.Context(), s, "k", -1)
+	first := w.StartPart(make([]byte, MinPart))
+	<-repeating
+	err := w.StartPart(make([]byte, MinPart))()
+	close(done)
+	if err = errors.Join(err, first()); err != nil || unsigned.Load() != 1 {
+		t.Errorf("%d parts were not signed: %v", unsigned.Load(), err)
 	}
 }
 

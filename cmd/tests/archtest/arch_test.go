@@ -30,7 +30,7 @@ var allowed = []group{
 	{"proxy/services", "proxy/images/... " + records + " backends"},
 	{"proxy/upstream", "proxy/images/... proxy/access/... proxy/reports/... registry backends/httpread"},
 	{"proxy/images", "proxy/formats/... proxy/access/... proxy/reports/... " + records +
-		" registry/delegate backends backends/httpread"},
+		" registry/delegate backends backends/httpread backends/mem"},
 	{"proxy/sending", "proxy/reports/... backends/httpread"},
 	{"proxy/access", "registry"},
 	{"proxy/reports", records},
