@@ -20,7 +20,7 @@ import (
 func TestChartOnKubernetes(t *testing.T) {
 	k := testenv.StartKubernetes(t)
 	k.AddImage(t, testenv.StaticBinary(t), "new")
-	k.AddVolumes(t, 5, "ReadWriteOnce")
+	k.AddVolumes(t, 6, "ReadWriteOnce")
 	t.Run("Kubernetes", func(t *testing.T) { testReleases(t, k) })
 	t.Run("OpenShift", func(t *testing.T) { testAssignedIDs(t, k) })
 }
@@ -59,6 +59,11 @@ func testReleases(t *testing.T, k *testenv.Kubernetes) {
 	t.Run("one pod without a volume", func(t *testing.T) {
 		t.Parallel()
 		claimOnlyOnce(t, k)
+	})
+	t.Run("steps of the changelog", func(t *testing.T) {
+		t.Parallel()
+		upgradeWithFewPermissions(t, k)
+		upgradeWithoutHelm(t, k)
 	})
 	t.Run("cluster beside Glance", func(t *testing.T) {
 		t.Parallel()
