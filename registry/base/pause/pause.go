@@ -1,5 +1,5 @@
-// Package pause delays a goroutine: for a time, until the first of several answers, until a background service may continue, or
-// until a transfer has its turn.
+// Package pause delays a goroutine: for a fixed or a growing time, until the first of several answers, until a
+// background service may continue, or until a transfer has its turn.
 // All packages may import it.
 package pause
 

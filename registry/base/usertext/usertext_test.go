@@ -18,3 +18,23 @@ func TestOnlyControlCharactersAreReplaced(t *testing.T) {
 		t.Errorf("several lines become %q", got)
 	}
 }
+
+func TestOnlyByteOrderMarkChangesTheEncoding(t *testing.T) {
+	for file, want := range map[string]string{
+		"": "", "é\r\n": "é\r\n", "\ufeffé": "é", "\ufeff": "",
+		"\xff\xfe\xe9\x00\x3d\xd8\x00\xde": "é😀", "\xfe\xff\x00\xe9": "é", "\xff\xfea\x00b": "a\ufffd",
+		"a\x00b\x00": "a\x00b\x00", "\xe9\x99": "\xe9\x99",
+	} {
+		if got := Decode(file); got != want {
+			t.Errorf("%q: got %q, want %q", file, got, want)
+		}
+	}
+}
+
+func TestCutLeavesNoPartOfCharacter(t *testing.T) {
+	for n, want := range []string{"", "a", "a", "aé", "aé", "aéb", "aéb"} {
+		if got := Cut("aé\xffb", n); got != want {
+			t.Errorf("%d bytes: got %q, want %q", n, got, want)
+		}
+	}
+}

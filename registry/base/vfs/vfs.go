@@ -58,3 +58,29 @@ func ReadFile(fs FS, name string, limit int64) ([]byte, error) {
 	}
 	return b[:m], err
 }
+
+// Replace writes the parts to the file temp, and renames this file to name. So readers never see a part of the content.
+// With sync, the content is durable before the rename, and the name after the next SyncDir. A failure may leave temp.
+func Replace(fs FS, temp, name string, sync bool, parts ...[]byte) error {
+	f, err := fs.Create(temp)
+	if err != nil {
+		return err
+	}
+	if err := WriteAndClose(f, sync, parts...); err != nil {
+		return err
+	}
+	return fs.Rename(temp, name)
+}
+
+// WriteAndClose writes the parts to a file. With sync they are durable when it returns.
+func WriteAndClose(f File, sync bool, parts ...[]byte) (err error) {
+	for _, part := range parts {
+		if err == nil {
+			_, err = f.Write(part)
+		}
+	}
+	if err == nil && sync {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
+}
