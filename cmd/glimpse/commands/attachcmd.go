@@ -22,8 +22,8 @@ import (
 	"glimpse/cmd/glimpse/hypervisor/hostdisk"
 	"glimpse/cmd/glimpse/hypervisor/nbd"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/systemd"
 	"glimpse/registry/base/unixsocket"
-
 	"glimpse/registry/image"
 )
 
@@ -128,7 +128,7 @@ func (c attachCmd) Run(ctx context.Context, out io.Writer) error {
 		if err := c.printNextCommand(out); err != nil {
 			return errors.Join(err, ln.Close())
 		}
-		notifySystemd(ctx, "READY=1")
+		_ = systemd.Notify("READY=1") // without the message, the time limit of systemd applies
 		return nbd.Export{Name: id, Disk: disk, Log: log}.Serve(ctx, soundListener{ln, disk})
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"os"
 	"os/signal"
 	"slices"
@@ -16,13 +15,14 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/node"
 	"glimpse/cmd/glimpse/node/reload"
 	"glimpse/cmd/glimpse/ops/doctor"
 	"glimpse/registry/base/pause"
-
-	"golang.org/x/sys/unix"
+	"glimpse/registry/base/systemd"
 )
 
 type serveCmd struct {
@@ -94,7 +94,7 @@ func runNode(ctx context.Context, out io.Writer, sig nodeSignals, o node.Options
 	c, log := o.Config, o.Log
 	// systemd starts a failed node again within seconds. A wait would block "systemctl start" and the installation of
 	// a package, without showing a cause.
-	o.WaitForDatabase = os.Getenv("NOTIFY_SOCKET") == ""
+	o.WaitForDatabase = !systemd.IsService()
 	n, err := node.New(sig.drain, o)
 	if errors.Is(err, node.ErrStoppedWaiting) {
 		log.Info("stopped", "reason", err)
@@ -108,8 +108,8 @@ func runNode(ctx context.Context, out io.Writer, sig nodeSignals, o node.Options
 		log.Info("FIPS 140-3 mode", "module", fips140.Version())
 	}
 	log.Info("serving", "version", version, "api", c.Listen.API, "ops", c.Listen.Ops, "auth", authMode(c))
-	notifySystemd(ctx, "READY=1")
-	defer context.AfterFunc(sig.drain, func() { notifyStop(ctx, c.Limits) })()
+	_ = systemd.Notify("READY=1") // without the message, the time limit of systemd applies
+	defer context.AfterFunc(sig.drain, func() { notifyStop(c.Limits) })()
 	return n.Run(sig.drain, sig.abort)
 }
 
@@ -211,24 +211,11 @@ func eraseFreedMemory() error {
 // closingTime is the time to write the cache to the disk after the last transfer.
 const closingTime = 2 * time.Minute
 
-// notifySystemd sends state changes to systemd, if it waits for them. Without them, its own time limits apply.
-func notifySystemd(ctx context.Context, states ...string) {
-	socket := os.Getenv("NOTIFY_SOCKET")
-	if socket == "" {
-		return
-	}
-	conn, err := new(net.Dialer).DialContext(ctx, "unixgram", socket)
-	if err != nil {
-		return
-	}
-	defer conn.Close()
-	_, _ = conn.Write([]byte(strings.Join(states, "\n")))
-}
-
 // notifyStop tells systemd how long running transfers may take, so that the unit needs no second value for it.
-func notifyStop(ctx context.Context, l config.Limits) {
+func notifyStop(l config.Limits) {
 	within := l.ShutdownDelay + l.ShutdownGrace + closingTime
-	notifySystemd(ctx, "STOPPING=1", fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", within.Microseconds()))
+	// Without the message, the time limit of systemd applies.
+	_ = systemd.Notify(fmt.Sprintf("STOPPING=1\nEXTEND_TIMEOUT_USEC=%d", within.Microseconds()))
 }
 
 // errSecondSignal is the cause if an operator ends a node without waiting for transfers.

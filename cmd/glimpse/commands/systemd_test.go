@@ -17,7 +17,7 @@ func TestSystemdLearnsHowLongTheStopMayTake(t *testing.T) {
 	testkit.Must(t, err)
 	defer socket.Close()
 	t.Setenv("NOTIFY_SOCKET", path)
-	notifyStop(t.Context(), config.Limits{ShutdownDelay: time.Second, ShutdownGrace: time.Minute})
+	notifyStop(config.Limits{ShutdownDelay: time.Second, ShutdownGrace: time.Minute})
 	text := make([]byte, 1000)
 	n, err := socket.Read(text)
 	if want := "STOPPING=1\nEXTEND_TIMEOUT_USEC=181000000"; err != nil || string(text[:n]) != want {

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"glimpse/registry/base/systemd"
 )
 
 const (
@@ -75,7 +77,7 @@ type Config struct {
 // arguments, as the worker. The worker must then call Run too.
 func Run(ctx context.Context, c Config) error {
 	stop := make(chan os.Signal, 1)
-	if isService() {
+	if systemd.IsService() {
 		signal.Notify(stop, unix.SIGTERM) // from now on, the signal does not end the process
 	}
 	d, adopted, err := adoptDescriptors()
@@ -83,7 +85,7 @@ func Run(ctx context.Context, c Config) error {
 		return err
 	}
 	if adopted {
-		if isService() { // systemd starts no worker during a stop, so "systemctl start" has cancelled it
+		if systemd.IsService() { // systemd starts no worker during a stop, so "systemctl start" has cancelled it
 			c.setStopping(d, false)
 		}
 		return c.serve(d, stop)
@@ -95,12 +97,12 @@ func Run(ctx context.Context, c Config) error {
 		c.Log.Info("this process has taken over the folder from one that was killed", "folder", c.Dir)
 		c.setStopping(d, false)
 	}
-	if !isService() {
+	if !systemd.IsService() {
 		return c.keep(ctx, d)
 	}
 	// systemd has the descriptors before the first request exists. It must not watch them (FDPOLL=0): it
 	// would drop them.
-	if err := notify("FDSTORE=1\nFDPOLL=0\nFDNAME="+storeName, d.list()...); err != nil {
+	if err := systemd.Notify("FDSTORE=1\nFDPOLL=0\nFDNAME="+storeName, d.list()...); err != nil {
 		return fmt.Errorf("systemd: %w", err)
 	}
 	return c.serve(d, stop)
@@ -153,7 +155,7 @@ func (c Config) serve(d descriptors, stop <-chan os.Signal) error {
 	background.Go(func() { files.nova.check() }) // the log names an obstacle before the first guest
 	background.Go(func() { files.watchGuests(ctx) })
 	w := &worker{device: int(d.device.Fd()), requests: r, files: files, log: c.Log}
-	err = w.run(func() { _ = notify("READY=1") })
+	err = w.run(func() { _ = systemd.Notify("READY=1") })
 	if errors.Is(err, errUnmounted) {
 		files.removeLeftovers()
 		c.warnOfGuests(files.root)
@@ -187,7 +189,7 @@ func (d noDisks) StoredSize(string) int64                    { return 0 }
 // end removes the descriptors of an ended mount from systemd's store.
 func (c Config) end() error {
 	c.Log.Info("the folder was unmounted", "folder", c.Dir)
-	return notify("FDSTOREREMOVE=1\nFDNAME=" + storeName)
+	return systemd.Notify("FDSTOREREMOVE=1\nFDNAME=" + storeName)
 }
 
 // keep holds the descriptors and starts workers until the folder is unmounted. It never uses the folder

@@ -8,33 +8,7 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
-
-// isService reports whether systemd has started this process and waits for its messages.
-func isService() bool { return os.Getenv("NOTIFY_SOCKET") != "" }
-
-// notify sends a state change and descriptors to systemd. It does nothing without systemd.
-func notify(state string, files ...*os.File) error {
-	if !isService() {
-		return nil
-	}
-	socket, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(socket)
-	var rights []byte
-	if len(files) > 0 {
-		fds := make([]int, len(files))
-		for i, f := range files {
-			fds[i] = int(f.Fd())
-		}
-		rights = unix.UnixRights(fds...)
-	}
-	return unix.Sendmsg(socket, []byte(state), rights, &unix.SockaddrUnix{Name: os.Getenv("NOTIFY_SOCKET")}, 0)
-}
 
 // awaitStop waits until systemd ends the process. Before a restart, the process ends at once. If the unit
 // stops, nobody would answer the guests, so the process first waits until the folder can be unmounted.
