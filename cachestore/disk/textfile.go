@@ -36,15 +36,7 @@ func parseLines(b []byte, header string) ([]string, error) {
 // With sync the file is durable when replaceFile returns.
 func (t *Tier) replaceFile(dir, name string, sync bool, parts ...[]byte) error {
 	temp := filepath.Join(dir, t.tempName())
-	f, err := t.fs().Create(temp)
-	if err != nil {
-		return err
-	}
-	err = writeAndClose(f, sync, parts...)
-	if err == nil {
-		err = t.fs().Rename(temp, filepath.Join(dir, name))
-	}
-	if err != nil {
+	if err := vfs.Replace(t.fs(), temp, filepath.Join(dir, name), sync, parts...); err != nil {
 		if !errors.Is(err, ErrAbandoned) { // a removal would wait for the write
 			_ = t.fs().Remove(temp) // if this fails, the next Open removes the file
 		}
@@ -54,17 +46,4 @@ func (t *Tier) replaceFile(dir, name string, sync bool, parts ...[]byte) error {
 		return t.fs().SyncDir(dir)
 	}
 	return nil
-}
-
-// writeAndClose writes the parts to a file. With sync they are durable when it returns.
-func writeAndClose(f vfs.File, sync bool, parts ...[]byte) (err error) {
-	for _, part := range parts {
-		if err == nil {
-			_, err = f.Write(part)
-		}
-	}
-	if err == nil && sync {
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
 }

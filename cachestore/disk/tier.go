@@ -196,7 +196,7 @@ func (t *Tier) markClean() error {
 	if err != nil {
 		return err
 	}
-	if err := writeAndClose(f, true, []byte(magic)); err != nil {
+	if err := vfs.WriteAndClose(f, true, []byte(magic)); err != nil {
 		return err
 	}
 	return t.fs().SyncDir(t.dir)

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/registry/base/vfs"
 )
 
 const (
@@ -54,7 +55,7 @@ func (t *Tier) MarkZero(key chunk.Key, index int) error {
 		if err != nil {
 			return err
 		}
-		return writeAndClose(f, false, encodeZeroRecord(h, i))
+		return vfs.WriteAndClose(f, false, encodeZeroRecord(h, i))
 	})
 	if err != nil {
 		t.leftovers.add(o.hash)

@@ -146,15 +146,7 @@ func (r *Records) writeFile(name string, value any) error {
 	if err != nil {
 		return err
 	}
-	f, err := r.config.FS.Create(r.path(tempFile))
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(aead.Seal(nil, nil, b, []byte(name)))
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return r.config.FS.Rename(r.path(tempFile), r.path(name))
+	return vfs.Replace(r.config.FS, r.path(tempFile), r.path(name), true, aead.Seal(nil, nil, b, []byte(name)))
 }
 
 // addFile writes a new file, unless the entry that needs the file has been invalidated.

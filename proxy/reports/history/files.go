@@ -270,16 +270,17 @@ func (l *Log) replace(ctx context.Context, name string, text []byte) error {
 	path := filepath.Join(l.cfg.Dir, name)
 	temp := strings.TrimSuffix(path, filepath.Ext(path)) + ".new"
 	return l.gate.Do(ctx, func() error {
-		if err := l.writeFile(l.cfg.FS.Create, temp, text); err != nil {
+		if err := l.prepareFolder(); err != nil {
 			return err
 		}
-		return l.cfg.FS.Rename(temp, path)
+		return vfs.Replace(l.cfg.FS, temp, path, false, text)
 	}, nil)
 }
 
 var errNoSpace = errors.New("the file system is nearly full")
 
-func (l *Log) writeFile(open func(string) (vfs.File, error), path string, text []byte) error {
+// prepareFolder returns nil if the folder exists and has space for a write.
+func (l *Log) prepareFolder() error {
 	if err := l.cfg.FS.MkdirAll(l.cfg.Dir); err != nil {
 		return err
 	}
@@ -287,12 +288,18 @@ func (l *Log) writeFile(open func(string) (vfs.File, error), path string, text [
 	if free, total, err := l.cfg.FS.FreeSpace(l.cfg.Dir); err == nil && free < min(reservedSpace, total/10) {
 		return errNoSpace
 	}
-	f, err := open(path)
+	return nil
+}
+
+func (l *Log) appendTo(path string, text []byte) error {
+	if err := l.prepareFolder(); err != nil {
+		return err
+	}
+	f, err := l.cfg.FS.OpenForAppend(path)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(text)
-	return errors.Join(err, f.Close())
+	return vfs.WriteAndClose(f, false, text)
 }
 
 // write appends the new lines. A failed write may have left a part of a line, or may still happen. So its file is removed or
@@ -317,7 +324,7 @@ func (w *writer) write(ctx context.Context) error {
 		}
 	}
 	err := w.gate.Do(ctx, func() error {
-		err := w.writeFile(w.cfg.FS.OpenForAppend, w.path(last), text)
+		err := w.appendTo(w.path(last), text)
 		if err != nil {
 			undo()
 		}
