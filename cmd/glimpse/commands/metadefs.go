@@ -14,12 +14,13 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/google/renameio/v2"
+
 	"glimpse/registry"
+	"glimpse/registry/base/usertext"
 	"glimpse/registry/image"
 	"glimpse/registry/metadef"
 	"glimpse/registry/sqlstore"
-
-	"github.com/google/renameio/v2"
 )
 
 type metadefsCmd struct {
@@ -153,9 +154,7 @@ const maxBaseName = 200
 // metadefFileName returns a file name that no other namespace has.
 func metadefFileName(namespace string, used map[string]bool) string {
 	base := strings.Trim(regexp.MustCompile(`[^\pL\pN]+`).ReplaceAllString(namespace, "-"), "-")
-	if len(base) > maxBaseName {
-		base = strings.ToValidUTF8(base[:maxBaseName], "")
-	}
+	base = usertext.Cut(base, maxBaseName)
 	name := base
 	for i := 2; name == "" || used[strings.ToLower(name)]; i++ {
 		name = fmt.Sprintf("%s-%d", base, i)

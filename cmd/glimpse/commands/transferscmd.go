@@ -18,6 +18,7 @@ import (
 	"glimpse/cmd/glimpse/ops/activity"
 	"glimpse/cmd/glimpse/ops/opsapi"
 	"glimpse/proxy/reports/history"
+	"glimpse/registry/base/usertext"
 	"glimpse/registry/image"
 )
 
@@ -125,7 +126,7 @@ func printTransfers(out io.Writer, all []activity.Transfer) {
 		}
 		t.AppendRow([]any{
 			localTime(x.Start), printable(x.Node), printable(describeKind(x)), printable(outcome), printable(cmp.Or(x.ImageName, x.Image)),
-			printable(x.Client), formatBytes(x.Bytes), formatSeconds(x.Seconds), describeSources(x), describeWaits(x),
+			printable(x.Client), usertext.Bytes(x.Bytes), formatSeconds(x.Seconds), describeSources(x), describeWaits(x),
 			printable(x.Project),
 		})
 	}
@@ -200,8 +201,6 @@ func printCoverage(out io.Writer, what string, c activity.Coverage) {
 }
 
 func localTime(t time.Time) string { return t.Local().Format(time.DateTime) }
-
-func formatBytes(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }
 
 func formatSeconds(seconds float64) string {
 	d := time.Duration(seconds * float64(time.Second))

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/ops/activity"
+	"glimpse/registry/base/usertext"
 )
 
 func printSums(out io.Writer, by string, found activity.Transfers) {
@@ -14,7 +15,7 @@ func printSums(out io.Writer, by string, found activity.Transfers) {
 	for _, s := range found.Sums {
 		name := printable(strings.TrimSpace(cmp.Or(s.Key, "unknown") + " " + s.Name))
 		share := fmt.Sprintf("%.0f%%", 100*float64(s.Bytes)/float64(max(found.TotalBytes, 1)))
-		t.AppendRow([]any{name, s.Transfers, s.Running, s.Failed, formatBytes(s.Bytes), share})
+		t.AppendRow([]any{name, s.Transfers, s.Running, s.Failed, usertext.Bytes(s.Bytes), share})
 	}
 	t.Render()
 	if found.MoreSums > 0 {

@@ -13,6 +13,7 @@ import (
 	"glimpse/cmd/glimpse/ops/activity"
 	"glimpse/cmd/glimpse/ops/opsapi"
 	"glimpse/proxy/reports/history"
+	"glimpse/registry/base/usertext"
 )
 
 type usageCmd struct {
@@ -59,14 +60,14 @@ func (c usageCmd) print(out io.Writer, u activity.Usage) {
 	stores := newTable(out, "Store", "Images", "Data", "Staged")
 	for _, s := range u.Stores {
 		name := printable(cmp.Or(s.Name, "(unknown)"))
-		stores.AppendRow([]any{name, s.Images, formatBytes(s.Bytes), formatBytes(s.Staged)})
+		stores.AppendRow([]any{name, s.Images, usertext.Bytes(s.Bytes), usertext.Bytes(s.Staged)})
 	}
 	stores.Render()
 	projects := newTable(out, "Project", "Images", "Data", "Mostly in", "Staged")
 	for _, p := range u.Projects[:min(len(u.Projects), c.Limit)] {
-		in := describeLargest(p.Stores, func(store string, n int64) string { return cmp.Or(store, "(unknown)") + " " + formatBytes(n) })
+		in := describeLargest(p.Stores, func(store string, n int64) string { return cmp.Or(store, "(unknown)") + " " + usertext.Bytes(n) })
 		name := printable(cmp.Or(p.Name, "(none)"))
-		projects.AppendRow([]any{name, p.Images, formatBytes(p.Bytes), in, formatBytes(p.Staged)})
+		projects.AppendRow([]any{name, p.Images, usertext.Bytes(p.Bytes), in, usertext.Bytes(p.Staged)})
 	}
 	projects.Render()
 	printMore(out, len(u.Projects)-c.Limit, "projects")
@@ -78,9 +79,9 @@ func (c usageCmd) print(out io.Writer, u activity.Usage) {
 			last = localTime(*m.LastDownload)
 		}
 		images.AppendRow([]any{
-			printable(m.ID), printable(m.Name), printable(m.Project), printable(m.Status), formatBytes(m.Bytes),
+			printable(m.ID), printable(m.Name), printable(m.Project), printable(m.Status), usertext.Bytes(m.Bytes),
 			printable(strings.Join(m.Stores, ", ")), m.Created.Local().Format(time.DateOnly), last,
-			formatBytes(m.Staged),
+			usertext.Bytes(m.Staged),
 		})
 	}
 	images.Render()
@@ -98,7 +99,7 @@ func (c usageCmd) print(out io.Writer, u activity.Usage) {
 func printTraffic(out io.Writer, u activity.Usage) {
 	t := u.Traffic
 	fmt.Fprintf(out, "Since %s, clients received %s, and the Glance sent %s",
-		localTime(t.Since), formatBytes(t.Clients), formatBytes(t.Upstream))
+		localTime(t.Since), usertext.Bytes(t.Clients), usertext.Bytes(t.Upstream))
 	if t.Clients > t.Upstream {
 		fmt.Fprintf(out, ": %d%% saved", 100*(t.Clients-t.Upstream)/t.Clients)
 	}
@@ -108,17 +109,17 @@ func printTraffic(out io.Writer, u activity.Usage) {
 		for _, m := range t.Images {
 			var reasons []string
 			for _, r := range notCachedReasons(m.NotCached) {
-				reasons = append(reasons, r.name+" "+formatBytes(r.bytes))
+				reasons = append(reasons, r.name+" "+usertext.Bytes(r.bytes))
 			}
 			images.AppendRow([]any{
-				printable(m.ID), formatBytes(m.Clients), formatBytes(m.Upstream), strings.Join(reasons, ", "),
+				printable(m.ID), usertext.Bytes(m.Clients), usertext.Bytes(m.Upstream), strings.Join(reasons, ", "),
 			})
 		}
 		images.Render()
 	}
 	printMore(out, u.MoreImages, "images")
 	for _, r := range notCachedReasons(t.NotCached) {
-		fmt.Fprintf(out, "%s (%s): %s\n", r.name, formatBytes(r.bytes), r.text)
+		fmt.Fprintf(out, "%s (%s): %s\n", r.name, usertext.Bytes(r.bytes), r.text)
 	}
 	printCoverage(out, "Transfers", u.Coverage)
 }

@@ -3,12 +3,12 @@ package operations
 import (
 	"context"
 	"errors"
-	"strings"
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/usertext"
 	"glimpse/registry/image"
 )
 
@@ -30,7 +30,7 @@ func (s *Service) explainObstacle(ctx context.Context, imageID string, obstacle 
 	if !ok || known.Kind == image.Internal {
 		return "The conversion has failed because of an internal error."
 	}
-	return strings.ToValidUTF8(known.Msg[:min(len(known.Msg), maxReason)], "")
+	return usertext.Cut(known.Msg, maxReason)
 }
 
 // NoteObstacle stores in the record why an active image has kept its qcow2 file. Errors are only logged.

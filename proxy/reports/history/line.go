@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"glimpse/registry/base/secret"
+	"glimpse/registry/base/usertext"
 )
 
 // A line has these fields, separated by tabs. Times are milliseconds. A later version may append fields, and numbers to the lists.
@@ -39,7 +40,7 @@ const maxName, maxError = 128, 400
 
 // clean returns a text that can't end a field or a line.
 func clean(text string, limit int) string {
-	text = strings.ToValidUTF8(text[:min(len(text), limit)], "?")
+	text = usertext.Cut(strings.ToValidUTF8(text, "?"), limit)
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return ' '

@@ -20,6 +20,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"glimpse/registry/base/usertext"
 )
 
 const (
@@ -96,7 +98,7 @@ func (t *Table) Add(user, host, header string) {
 	}
 	//mutate:replace TestUsersReplaceOnlyTheirReports user, host => "", host
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %d", user, host, r.Folder))
-	name := strings.Clone(strings.ToValidUTF8(host[:min(len(host), maxName)], ""))
+	name := strings.Clone(usertext.Cut(host, maxName))
 	e := entry{Host{Name: name, ID: hex.EncodeToString(sum[:8]), Report: r}, time.Now()}
 	t.mu.Lock()
 	defer t.mu.Unlock()

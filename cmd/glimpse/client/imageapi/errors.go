@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"glimpse/backends/httpread"
+	"glimpse/registry/base/usertext"
 )
 
 // Code is the kind of an error and the exit code of the process.
@@ -147,7 +148,7 @@ func plainText(b []byte) string {
 	s := strings.ToValidUTF8(markup.ReplaceAllString(string(b), " "), "?")
 	s = strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r <= ' ' || r == 0x7f }), " ")
 	if len(s) > 300 {
-		s = strings.ToValidUTF8(s[:300], "") + "..."
+		s = usertext.Cut(s, 300) + "..."
 	}
 	return s
 }

@@ -6,15 +6,15 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"strings"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"glimpse/cmd/glimpse/ops/doctor"
 	"glimpse/registry"
+	"glimpse/registry/base/usertext"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
-
-	"golang.org/x/sync/errgroup"
 )
 
 // question is what a command asks the nodes about a store. It travels as JSON, so the names of the fields never change.
@@ -121,7 +121,7 @@ func (a *Admin) examine(ctx context.Context, q question) (r answer) {
 		if err == nil {
 			r.Reads[q.Copies[i].Location] = ""
 		} else if text := err.Error(); !errors.Is(err, errReadByOthers) {
-			r.Reads[q.Copies[i].Location] = strings.ToValidUTF8(text[:min(len(text), maxErrorText)], "")
+			r.Reads[q.Copies[i].Location] = usertext.Cut(text, maxErrorText)
 		}
 	}
 	return r

@@ -11,6 +11,7 @@ import (
 	"glimpse/cluster"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/usertext"
 	"glimpse/registry/image"
 	"glimpse/registry/periodic"
 )
@@ -119,5 +120,5 @@ func rootCause(err error) string {
 		return rootCause(inner)
 	}
 	text, _, _ := strings.Cut(err.Error(), "\n")
-	return strings.TrimSuffix(strings.ToValidUTF8(text[:min(len(text), maxCauseText)], ""), ".")
+	return strings.TrimSuffix(usertext.Cut(text, maxCauseText), ".")
 }

@@ -7,6 +7,7 @@ import (
 
 	"glimpse/cmd/glimpse/ops/diagnosis"
 	"glimpse/registry/base/secret"
+	"glimpse/registry/base/usertext"
 )
 
 // Kinds of problems that only the doctor finds. Scripts rely on the values, so they never change.
@@ -53,7 +54,7 @@ const maxText = 600
 func oneLine(text string) string {
 	//mutate:replace TestReportContainsNoSecret secret.Redact(text) => secret.Redact("") + text
 	text = strings.ReplaceAll(strings.TrimSpace(secret.Redact(text)), "\n", "; ")
-	return strings.TrimSuffix(strings.ToValidUTF8(text[:min(len(text), maxText)], ""), ".")
+	return strings.TrimSuffix(usertext.Cut(text, maxText), ".")
 }
 
 func union(a, b []string) []string {

@@ -10,11 +10,11 @@ import (
 	"time"
 	"unicode"
 
-	"glimpse/cmd/glimpse/ops/diagnosis"
-	"glimpse/registry/base/usertext"
-
 	"github.com/dustin/go-humanize"
 	"github.com/jedib0t/go-pretty/v6/text"
+
+	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/registry/base/usertext"
 )
 
 // Screen is the size and the character set of a terminal.
@@ -164,7 +164,7 @@ func (s Screen) formatHead(r Report) []string {
 func (s Screen) formatFeature(label string, u *Usage, bytes int64, effect string) []string {
 	if u == nil {
 		if bytes > 0 { // from nodes of 0.4.0
-			return []string{fmt.Sprintf("%-18s%10s  %s", label, formatBytes(bytes), effect)}
+			return []string{fmt.Sprintf("%-18s%10s  %s", label, usertext.Bytes(bytes), effect)}
 		}
 		return nil
 	}
@@ -177,7 +177,7 @@ func (s Screen) formatFeature(label string, u *Usage, bytes int64, effect string
 		line = fmt.Sprintf("%-18s%10s  %d of %d in %s", label, formatPercent(u.Share), u.Used, all, period)
 	}
 	if bytes > 0 {
-		line += "; since start, " + formatBytes(bytes) + " " + effect
+		line += "; since start, " + usertext.Bytes(bytes) + " " + effect
 	}
 	if u.Uncounted > 0 {
 		line += fmt.Sprintf("; not counted, because of an old version: %d of the nodes", u.Uncounted)
@@ -217,9 +217,9 @@ func formatSavings(label string, s Savings) string {
 	}
 	stores := "nothing"
 	if s.Stores > 0 {
-		stores = formatBytes(s.Stores)
+		stores = usertext.Bytes(s.Stores)
 	}
-	return fmt.Sprintf("%-18s%10s  clients received %s, stores sent %s", label, formatPercent(s.Ratio), formatBytes(s.Clients), stores)
+	return fmt.Sprintf("%-18s%10s  clients received %s, stores sent %s", label, formatPercent(s.Ratio), usertext.Bytes(s.Clients), stores)
 }
 
 // chart returns the current rate and the curve of the last minutes.
@@ -244,7 +244,7 @@ func (s Screen) chart(label string, h History, values []int64, top float64) stri
 		}
 		curve.WriteRune(levels[int(float64(v)/top*float64(len(levels)-1)+0.5)])
 	}
-	return fmt.Sprintf("%-18s%10s  %s", label, formatBytes(now)+"/s", text.Pad("", max(0, width-len(values)), ' ')+curve.String())
+	return fmt.Sprintf("%-18s%10s  %s", label, usertext.Bytes(now)+"/s", text.Pad("", max(0, width-len(values)), ' ')+curve.String())
 }
 
 func (s Screen) nodeRows(r Report) []string {
@@ -261,7 +261,7 @@ func (s Screen) nodeRows(r Report) []string {
 			if d.Traffic.Clients > 0 {
 				own = formatPercent(float64(d.Traffic.OwnCache) / float64(d.Traffic.Clients))
 			}
-			row = []string{row[0], n.State, formatAge(d.Uptime), formatPercent(n.Share), own, formatUse(d.Cache.Memory, d.Cache.MemoryLimit), formatUse(d.Cache.Disk, d.Cache.DiskLimit), formatBytes(d.Traffic.Clients), n.Zone, d.Version}
+			row = []string{row[0], n.State, formatAge(d.Uptime), formatPercent(n.Share), own, formatUse(d.Cache.Memory, d.Cache.MemoryLimit), formatUse(d.Cache.Disk, d.Cache.DiskLimit), usertext.Bytes(d.Traffic.Clients), n.Zone, d.Version}
 		}
 		rows = append(rows, row)
 	}
@@ -295,7 +295,7 @@ func copyRows(r Report) (rows []string) {
 			complete = append(complete, st.Store+": no copy is missing")
 			continue
 		}
-		rows = append(rows, fmt.Sprintf("%s: %d missing, %s", st.Store, st.Missing, formatBytes(st.Bytes)))
+		rows = append(rows, fmt.Sprintf("%s: %d missing, %s", st.Store, st.Missing, usertext.Bytes(st.Bytes)))
 		for _, reason := range st.Reasons {
 			mark := "    "
 			if reason.Blocked {
@@ -316,7 +316,7 @@ func transferRows(r Report) (rows []string) {
 			rows = append(rows, head+formatProgress(c)+"  "+name+"  "+formatClient(c))
 			continue
 		}
-		rows = append(rows, head+formatBytes(t.Rate)+"/s  "+name)
+		rows = append(rows, head+usertext.Bytes(t.Rate)+"/s  "+name)
 		for _, c := range t.Clients {
 			rows = append(rows, "    "+formatProgress(c)+"  "+formatClient(c))
 		}
@@ -328,7 +328,7 @@ func transferRows(r Report) (rows []string) {
 		t := r.Uploads[0]
 		from := Client{Address: t.Client, User: cmp.Or(t.UserName, t.User), Project: cmp.Or(t.ProjectName, t.Project)}
 		rows = append(rows, fmt.Sprintf("last complete %s: %s, %s  %s  %s",
-			t.Kind, formatTime(t.Start), formatBytes(t.Bytes), cmp.Or(t.ImageName, t.Image), formatClient(from)))
+			t.Kind, formatTime(t.Start), usertext.Bytes(t.Bytes), cmp.Or(t.ImageName, t.Image), formatClient(from)))
 	}
 	for _, command := range r.FirstCommands {
 		rows = append(rows, "try: "+command)
@@ -338,12 +338,12 @@ func transferRows(r Report) (rows []string) {
 
 func formatProgress(c Client) (progress string) {
 	if c.Size > 0 {
-		progress = formatPercent(float64(c.Done)/float64(c.Size)) + " of " + formatBytes(c.Size) + ", "
+		progress = formatPercent(float64(c.Done)/float64(c.Size)) + " of " + usertext.Bytes(c.Size) + ", "
 	}
 	if c.Idle > 0 {
 		return progress + "no data for " + formatAge(c.Idle)
 	}
-	progress += formatBytes(c.Rate) + "/s"
+	progress += usertext.Bytes(c.Rate) + "/s"
 	if c.Left > 0 {
 		progress += ", about " + formatAge(c.Left) + " left"
 	}
@@ -399,13 +399,11 @@ func (s Screen) align(rows [][]string) []string {
 	return lines
 }
 
-func formatBytes(n int64) string { return humanize.IBytes(uint64(max(0, n))) }
-
 func formatUse(used, limit int64) string {
 	if limit <= 0 {
-		return formatBytes(used)
+		return usertext.Bytes(used)
 	}
-	return formatBytes(used) + " of " + formatBytes(limit)
+	return usertext.Bytes(used) + " of " + usertext.Bytes(limit)
 }
 
 // formatPercent never rounds up to 100 %.

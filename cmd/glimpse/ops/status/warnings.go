@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"glimpse/registry/base/usertext"
 )
 
 const (
@@ -84,5 +86,5 @@ func shorten(s string, n int) string {
 	if len(s) <= n {
 		return s
 	}
-	return strings.ToValidUTF8(s[:n], "") + "…"
+	return usertext.Cut(s, n) + "…"
 }
