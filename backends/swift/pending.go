@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/registry/base/bounded"
 )
 
 // List lists the image objects in the store's containers, but not in those of users.
@@ -101,12 +101,12 @@ func (s *Store) getJSON(ctx context.Context, p objectRef, c request, limit int64
 
 // decodeJSON decodes a response with a size limit.
 func decodeJSON(ctx context.Context, resp *http.Response, limit int64, to any) error {
-	b, err := io.ReadAll(io.LimitReader(resp.Body, limit+1))
+	b, err := bounded.ReadAll(resp.Body, limit)
+	if errors.Is(err, bounded.ErrTooLarge) {
+		return errors.New("swift: a response is too long")
+	}
 	if err != nil {
 		return translateError(ctx, err)
-	}
-	if int64(len(b)) > limit {
-		return errors.New("swift: a response is too long")
 	}
 	if json.Unmarshal(b, to) != nil {
 		return errors.New("swift: a response is not valid JSON")

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/cluster/placement"
+	"glimpse/registry/base/bounded"
 )
 
 // ExchangeMembers sends a list of nodes to a node, and returns the node's own list.
@@ -27,8 +29,8 @@ func (x *exchange) callPlain(path string, m Message) ([]byte, error) {
 		return nil, err
 	}
 	x.body, x.frameStart = body, time.Now()
-	b, err := io.ReadAll(io.LimitReader((*progressReader)(x), MaxMemberList+1))
-	if err == nil && len(b) > MaxMemberList {
+	b, err := bounded.ReadAll((*progressReader)(x), MaxMemberList)
+	if errors.Is(err, bounded.ErrTooLarge) {
 		err = fmt.Errorf("%w: a member list larger than %d bytes", ErrProtocol, MaxMemberList)
 	}
 	return b, err

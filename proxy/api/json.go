@@ -13,11 +13,12 @@ import (
 	"sync"
 	"time"
 
-	"glimpse/registry/image"
-
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 	"github.com/valyala/fasthttp"
+
+	"glimpse/registry/base/bounded"
+	"glimpse/registry/image"
 )
 
 // Limits of a JSON body.
@@ -72,18 +73,17 @@ func (r *request) readBody() ([]byte, error) {
 	}
 	r.bodyMemory = reservation{limit: &r.server.jsonMemory, project: r.caller.ProjectID}
 	_ = r.http.Conn().SetReadDeadline(time.Now().Add(r.server.cfg.StallTimeout))
-	b, err := io.ReadAll(&documentReader{io.LimitReader(stream, maxJSONBody+1), &r.bodyMemory, 0})
+	b, err := bounded.ReadAll(&documentReader{stream, &r.bodyMemory, 0}, maxJSONBody)
 	r.bodySize, r.bodyRead = int64(len(b)), len(b) <= maxJSONBody && !errors.Is(err, errTooManyLargeResponses)
 	switch {
 	case errors.Is(err, errTooManyLargeResponses):
 		return nil, errTooManyLargeResponses
+	case errors.Is(err, bounded.ErrTooLarge):
+		return nil, image.Errorf(image.TooLarge, "The body is larger than %d bytes.", maxJSONBody)
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return nil, image.Wrap(image.Timeout, err, "The body did not arrive in time.")
 	case err != nil:
 		return nil, image.Wrap(image.Invalid, err, "The body could not be read.")
-	}
-	if len(b) > maxJSONBody {
-		return nil, image.Errorf(image.TooLarge, "The body is larger than %d bytes.", maxJSONBody)
 	}
 	if n := r.http.Request.Header.ContentLength(); n >= 0 && len(b) != n {
 		return nil, image.Errorf(image.Invalid, "The body ended after %d of %d bytes.", len(b), n)

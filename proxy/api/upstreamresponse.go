@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 
 	"glimpse/proxy/sending/clientconn"
 	"glimpse/proxy/upstream"
+	"glimpse/registry/base/bounded"
 	"glimpse/registry/image"
 )
 
@@ -106,8 +108,8 @@ func (r *request) copyHeaders(h http.Header) {
 // readShortResponse reads the body of a response into memory.
 func (r *request) readShortResponse(resp *http.Response) (*jsonBuffer, error) {
 	b := r.newJSONBuffer()
-	n, err := io.Copy(b, io.LimitReader(resp.Body, maxShortResponse+1))
-	if n > maxShortResponse {
+	_, err := bounded.Copy(b, resp.Body, maxShortResponse)
+	if errors.Is(err, bounded.ErrTooLarge) {
 		err = fmt.Errorf("the response is larger than %d bytes", maxShortResponse)
 	}
 	if err != nil && !isUsableWithoutEnd(resp, b) {

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -14,9 +13,10 @@ import (
 	"sync"
 	"time"
 
-	"glimpse/proxy/access/identity"
-
 	"github.com/hashicorp/golang-lru/v2/simplelru"
+
+	"glimpse/proxy/access/identity"
+	"glimpse/registry/base/bounded"
 )
 
 const (
@@ -148,11 +148,12 @@ func (s *Service) readShared(ctx context.Context, q Request, key, imageID string
 		resp.Header.Del(name)
 	}
 	r.Code, r.Header = resp.StatusCode, resp.Header
-	if r.Body, err = io.ReadAll(io.LimitReader(resp.Body, maxShared+1)); err != nil {
-		return nil, err
-	}
-	if len(r.Body) > maxShared {
+	r.Body, err = bounded.ReadAll(resp.Body, maxShared)
+	if errors.Is(err, bounded.ErrTooLarge) {
 		return nil, errNotShared
+	}
+	if err != nil {
+		return nil, err
 	}
 	if err := checkStatus(r.Code, http.StatusOK); errors.Is(err, errNotWorking) {
 		return r, err

@@ -1,16 +1,18 @@
 package commands
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"reflect"
 
-	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/cmd/glimpse/config"
-
 	"github.com/alecthomas/kong"
 	"golang.org/x/sys/unix"
+
+	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/config"
+	"glimpse/registry/base/bounded"
 )
 
 // dashMeaning says what "-" means as the value of an argument or a flag.
@@ -103,15 +105,15 @@ func keepInput(in io.Reader) error {
 	}
 	kept := os.NewFile(uintptr(fd), "standard input")
 	defer kept.Close()
-	n, err := io.Copy(kept, io.LimitReader(in, maxInput+1))
+	n, err := bounded.Copy(kept, in, maxInput)
 	switch {
+	case errors.Is(err, bounded.ErrTooLarge):
+		return imageapi.Errorf(imageapi.Usage, "standard input is larger than 1 GiB: write the data to a file, and name this file")
 	case err != nil:
 		return fmt.Errorf("copy standard input: %w", err)
 	//mutate:false TestDashIsRefusedWhereItHasNoClearMeaning
 	case n == 0: // an empty configuration would be valid
 		return imageapi.Errorf(imageapi.Usage, "standard input is empty: check the command before the pipe")
-	case n > maxInput:
-		return imageapi.Errorf(imageapi.Usage, "standard input is larger than 1 GiB: write the data to a file, and name this file")
 	}
 	if _, err := kept.Seek(0, io.SeekStart); err != nil {
 		return err

@@ -4,19 +4,19 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
 
+	"go.yaml.in/yaml/v3"
+
 	"glimpse/registry/base/advice"
+	"glimpse/registry/base/bounded"
 	"glimpse/registry/base/settings"
 	"glimpse/registry/base/yamlfile"
 	"glimpse/registry/sqlstore"
-
-	"go.yaml.in/yaml/v3"
 )
 
 // maxFileSize limits the memory for a wrong or damaged configuration file.
@@ -120,12 +120,12 @@ func (c *Config) readFile(file string) error {
 		return fmt.Errorf("configuration: %w", err)
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxFileSize+1))
+	b, err := bounded.ReadAll(f, maxFileSize)
+	if errors.Is(err, bounded.ErrTooLarge) {
+		return fmt.Errorf("configuration %s: larger than %d bytes", file, maxFileSize)
+	}
 	if err != nil {
 		return fmt.Errorf("configuration: %w", err)
-	}
-	if len(b) > maxFileSize {
-		return fmt.Errorf("configuration %s: larger than %d bytes", file, maxFileSize)
 	}
 	if err := c.decode(b, file); err != nil {
 		return fmt.Errorf("configuration %s: %w", file, err)

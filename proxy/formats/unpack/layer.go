@@ -6,10 +6,11 @@ import (
 	"errors"
 	"io"
 
-	"glimpse/registry/image"
-
 	"github.com/dustin/go-humanize"
 	"github.com/mikelolasagasti/xz"
+
+	"glimpse/registry/base/bounded"
+	"glimpse/registry/image"
 )
 
 const (
@@ -156,8 +157,8 @@ func (u *unpacker) window() int64 {
 
 // readTrailer reads an archive to its end: only that shows whether its source is complete and correct.
 func readTrailer(kind string, archive io.Reader, limit int64) error {
-	n, err := io.Copy(io.Discard, io.LimitReader(archive, limit+1))
-	if n > limit {
+	_, err := bounded.Copy(io.Discard, archive, limit)
+	if errors.Is(err, bounded.ErrTooLarge) {
 		return errOtherData(kind)
 	}
 	return err

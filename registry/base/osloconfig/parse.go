@@ -3,12 +3,13 @@ package osloconfig
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+
+	"glimpse/registry/base/bounded"
 )
 
 // maxFileSize limits the memory for a wrong file. The largest sample file of Glance has 200 KiB.
@@ -33,12 +34,12 @@ func parseFile(path string) (*file, error) {
 		return nil, err
 	}
 	defer r.Close()
-	b, err := io.ReadAll(io.LimitReader(r, maxFileSize+1))
+	b, err := bounded.ReadAll(r, maxFileSize)
+	if errors.Is(err, bounded.ErrTooLarge) {
+		return nil, fmt.Errorf("%s: larger than %d bytes", path, maxFileSize)
+	}
 	if err != nil {
 		return nil, err
-	}
-	if len(b) > maxFileSize {
-		return nil, fmt.Errorf("%s: larger than %d bytes", path, maxFileSize)
 	}
 	f := &file{path: path, values: map[Name][]assignment{}}
 	if line, err := f.parse(string(b)); err != nil {

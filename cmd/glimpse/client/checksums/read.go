@@ -2,6 +2,7 @@ package checksums
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -12,6 +13,7 @@ import (
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/proxy/images/importing/fetch"
+	"glimpse/registry/base/bounded"
 )
 
 // maxFile limits a list, a signature and a keyring, in bytes. Debian's largest keyring has 30 MB.
@@ -94,8 +96,8 @@ func (s search) read(ctx context.Context, at place, o fetch.Options) (text []byt
 }
 
 func readAll(r io.Reader) ([]byte, error) {
-	text, err := io.ReadAll(io.LimitReader(r, maxFile+1))
-	if len(text) > maxFile {
+	text, err := bounded.ReadAll(r, maxFile)
+	if errors.Is(err, bounded.ErrTooLarge) {
 		return nil, fmt.Errorf("the file has more than %d MiB", maxFile>>20)
 	}
 	return text, err
