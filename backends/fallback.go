@@ -194,7 +194,7 @@ func (f *Fallback) narrowLocked() {
 	if time.Since(f.narrowUntil) > f.narrowTime {
 		f.narrowTime = minNarrowTime
 	} else if !f.isNarrowLocked() {
-		f.narrowTime = min(2*f.narrowTime, maxNarrowTime)
+		f.narrowTime = pause.Double(f.narrowTime, minNarrowTime, maxNarrowTime)
 	}
 	f.narrowUntil = time.Now().Add(f.narrowTime)
 	for c := range f.extras {

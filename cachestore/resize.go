@@ -46,7 +46,8 @@ func (s *Store) ResizeMemory(bytes int64) error {
 
 // shrinkMemory returns surplus buffers to the operating system.
 func (s *Store) shrinkMemory(ctx context.Context) {
-	for wait := minShrinkWait; ; {
+	backoff := pause.Backoff{First: minShrinkWait, Max: maxShrinkWait}
+	for {
 		removed, done := s.pool.removeSurplus(shrinkBatch)
 		for _, b := range removed {
 			b.releasePages()
@@ -56,13 +57,12 @@ func (s *Store) shrinkMemory(ctx context.Context) {
 			return
 		}
 		if len(removed) > 0 {
-			wait = minShrinkWait
+			backoff.Reset()
 			continue
 		}
-		if pause.For(ctx, wait) != nil {
+		if backoff.Wait(ctx) != nil {
 			return
 		}
-		wait = min(2*wait, maxShrinkWait)
 	}
 }
 

@@ -32,13 +32,14 @@ const maxOutagePause = time.Second
 // OutlastOutage repeats fn until the database answers or ctx ends. It returns the last result. A deadline of ctx
 // that ends a call counts as an outage too, so that a caller with more time can continue to wait.
 func OutlastOutage(ctx context.Context, fn func() error) error {
-	for wait := 10 * time.Millisecond; ; wait = min(2*wait, maxOutagePause) {
+	backoff := pause.Backoff{First: 10 * time.Millisecond, Max: maxOutagePause}
+	for {
 		err := fn()
 		_, isOutage := errors.AsType[*DatabaseOutage](err)
 		if !isOutage && errors.Is(err, context.DeadlineExceeded) && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			return image.Wrap(image.Unavailable, &DatabaseOutage{Err: err}, "The image registry did not answer in time.")
 		}
-		if !isOutage || pause.For(ctx, wait) != nil {
+		if !isOutage || backoff.Wait(ctx) != nil {
 			return err
 		}
 	}

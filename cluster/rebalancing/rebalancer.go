@@ -138,7 +138,7 @@ func (r *Rebalancer) FetchOwned(ctx context.Context) (cluster.TransferStats, err
 	stats, err := r.fetchFromAll(ctx)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.passDelay = min(maxPassDelay, max(minPassDelay, 2*r.passDelay))
+	r.passDelay = pause.Double(r.passDelay, minPassDelay, maxPassDelay)
 	r.nextPass = time.Now().Add(r.passDelay)
 	return stats, err
 }

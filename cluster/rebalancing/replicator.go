@@ -9,6 +9,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
+	"glimpse/registry/base/pause"
 )
 
 const (
@@ -241,7 +242,7 @@ func (p *Replicator) copyExtent(ctx context.Context, current *placement.Map, d *
 			p.config.Log.WarnContext(ctx, "a second copy of a chunk was not made: its digest is wrong or its object has changed", "node", owner.ID, "key", o.Key, "index", i)
 		}
 	}
-	d.nextAttempt = time.Now().Add(min(minCopyDelay<<min(d.attempts, 10), maxCopyDelay))
+	d.nextAttempt = time.Now().Add(pause.Nth(d.attempts, minCopyDelay, maxCopyDelay))
 	d.attempts++
 	return copied
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"glimpse/proxy/images/importing"
 	"glimpse/proxy/images/operations"
 	"glimpse/proxy/images/origin"
@@ -16,8 +18,6 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
-
-	"github.com/valyala/fasthttp"
 )
 
 // uploadImage stores the data of an image.
@@ -244,7 +244,8 @@ func (r *request) outlastOutage(fn func() error) error {
 	r.order().share(r.ctx)
 	ctx, cancel := context.WithDeadline(r.ctx, r.start.Add(r.server.cfg.StallTimeout))
 	defer cancel()
-	for wait := 10 * time.Millisecond; image.KindOf(err) == image.Unavailable && pause.For(ctx, wait) == nil; wait = min(2*wait, time.Second) {
+	backoff := pause.Backoff{First: 10 * time.Millisecond, Max: time.Second}
+	for image.KindOf(err) == image.Unavailable && backoff.Wait(ctx) == nil {
 		err = fn()
 	}
 	return err

@@ -127,7 +127,8 @@ func (b *pacedBody) wait() {
 		return
 	}
 	s, began := b.file.s, time.Now()
-	for delay, heard := time.Millisecond, began; b.pos >= b.allowed; delay = min(2*delay, paceInterval) {
+	backoff := pause.Backoff{First: time.Millisecond, Max: paceInterval}
+	for heard := began; b.pos >= b.allowed; {
 		if b.allowed = b.askReader(); b.allowed > 0 {
 			heard = time.Now()
 		}
@@ -136,7 +137,7 @@ func (b *pacedBody) wait() {
 			b.fetchLast()
 			s.images.ifKnown(b.file.record.ID, func(m *imageState) { clear(m.readers) })
 		}
-		if b.pos >= b.allowed && (pause.For(b.ctx, delay) != nil || time.Since(heard) > s.checkTimeout) {
+		if b.pos >= b.allowed && (backoff.Wait(b.ctx) != nil || time.Since(heard) > s.checkTimeout) {
 			b.allowed = math.MaxInt64
 		}
 	}

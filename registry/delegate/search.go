@@ -84,7 +84,8 @@ func (s *Service) dismiss(n *registry.NodeRow) {
 func (s *Service) Run(ctx context.Context) {
 	defer s.setDelegate(nil, nil)
 	var next time.Time
-	for tick, wait := time.Tick(minPause), minPause; s.cfg.MayBeFar; {
+	backoff := pause.Backoff{First: minPause, Max: maxPause}
+	for tick := time.Tick(minPause); s.cfg.MayBeFar; {
 		select {
 		case <-ctx.Done():
 			return
@@ -94,7 +95,8 @@ func (s *Service) Run(ctx context.Context) {
 		former, searched := s.current()
 		hasLeft := former != nil && !s.cfg.IsMember(former.ID)
 		if !s.isFar() {
-			next, wait = time.Time{}, minPause
+			next = time.Time{}
+			backoff.Reset()
 			continue
 		}
 		if searched == nil && !hasLeft && time.Now().Before(next) {
@@ -103,10 +105,11 @@ func (s *Service) Run(ctx context.Context) {
 		n, obstacle := s.search(ctx, former)
 		s.setDelegate(n, obstacle)
 		if n == nil {
-			next, wait = time.Now().Add(wait), min(2*wait, maxPause)
+			next = time.Now().Add(backoff.Next())
 			continue
 		}
-		next, wait = time.Now().Add(maxPause), minPause
+		next = time.Now().Add(maxPause)
+		backoff.Reset()
 		if n != former {
 			s.cfg.Log.InfoContext(ctx, "a node near the database runs the transactions of this node", "node", n.ID, "name", n.Name)
 		}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/commands/imagenames"
 	"glimpse/cmd/glimpse/commands/progress"
@@ -20,8 +22,6 @@ import (
 	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
-
-	"github.com/dustin/go-humanize"
 )
 
 type cacheCmd struct {
@@ -260,12 +260,13 @@ func (c cacheVerify) Run(ctx context.Context, out io.Writer) error {
 	return c.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
 		v, err := n.VerifyCache(ctx)
 		b := progress.NewBar(1, "verifying")
-		for wait := 50 * time.Millisecond; err == nil && v.Pending; wait = min(2*wait, time.Second) {
+		backoff := pause.Backoff{First: 50 * time.Millisecond, Max: time.Second}
+		for err == nil && v.Pending {
 			if v.Total > 0 {
 				b.ChangeMax64(v.Total)
 				_ = b.Set64(min(v.Bytes, v.Total))
 			}
-			if err = pause.For(ctx, wait); err == nil {
+			if err = backoff.Wait(ctx); err == nil {
 				v, err = n.CacheVerification(ctx)
 			}
 		}

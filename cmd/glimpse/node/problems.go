@@ -8,14 +8,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"glimpse/cmd/glimpse/ops/activity"
 	"glimpse/cmd/glimpse/ops/diagnosis"
 	"glimpse/proxy/reports/history"
 	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
 	"glimpse/registry/periodic"
-
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 const (
@@ -180,7 +180,7 @@ func (p *problems) retryServices() {
 		case c == diagnosis.CauseLasts:
 			delete(p.retries, s.Name)
 		case c != diagnosis.Independent && s.State == periodic.Waiting && time.Since(s.LastRun) >= wait:
-			p.retries[s.Name] = min(2*max(wait, watchInterval), maxRetryInterval)
+			p.retries[s.Name] = pause.Double(wait, 2*watchInterval, maxRetryInterval)
 			p.node.runner.Retry(s.Name)
 		}
 	}

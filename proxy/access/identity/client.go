@@ -13,11 +13,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/registry/base/pause"
-	"glimpse/registry/image"
-
 	"github.com/gophercloud/gophercloud/v2"
 	"github.com/gophercloud/gophercloud/v2/openstack/identity/v3/tokens"
+
+	"glimpse/registry/base/pause"
+	"glimpse/registry/image"
 )
 
 // errUnknownToken means that a token is invalid, expired or revoked.
@@ -113,7 +113,7 @@ func (k *client) reauthenticate(ctx context.Context) error {
 	}
 	k.loginErr, k.failedAt, k.loginDelay = err, time.Now(), loginRetryDelay
 	if _, ok := errors.AsType[*rejection](err); ok {
-		k.loginDelay = min(max(2*delay, loginRetryDelay), maxLoginRetryDelay)
+		k.loginDelay = pause.Double(delay, loginRetryDelay, maxLoginRetryDelay)
 	}
 	if err == nil {
 		k.refusal.Clear()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -154,7 +155,8 @@ func (a *attempt) watch(ctx context.Context) {
 		return
 	}
 	best, err := a.askOtherWays(ctx)
-	for wait := patience; err != nil && pause.For(ctx, wait) == nil; wait *= 2 {
+	backoff := pause.Backoff{First: patience, Max: math.MaxInt64}
+	for err != nil && backoff.Wait(ctx) == nil {
 		best, err = a.askOtherWays(ctx)
 	}
 	// After a pause of the whole store, this read gets its data at about the same time.

@@ -100,7 +100,7 @@ func (d *Relay) deliverAll(ctx context.Context) (r registry.Report, err error) {
 	switch err = cmp.Or(err, refusal); {
 	case err != nil || ctx.Err() != nil:
 		d.release(ctx) // another node may reach the target
-		d.wait, d.retryDelay = d.retryDelay, min(2*d.retryDelay, maxDelay)
+		d.wait, d.retryDelay = d.retryDelay, pause.Double(d.retryDelay, minDelay, maxDelay)
 		r.Kept = int(max(d.queued, 0))
 	case d.claimed.IsZero(): // another node delivers
 		d.wait, err = claimTime/3, d.lastingFailure(ctx)

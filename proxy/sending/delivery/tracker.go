@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/registry/base/pause"
-
 	"golang.org/x/sys/unix"
+
+	"glimpse/registry/base/pause"
 )
 
 const (
@@ -141,7 +141,8 @@ func (t *Tracker) release(wasReset bool) {
 func (t *Tracker) awaitClient(s *socket) (left int) {
 	left = unacknowledged(s.fd)
 	progress := time.Now()
-	for interval := firstInterval; left > 0; interval = min(2*interval, lastInterval) {
+	backoff := pause.Backoff{First: firstInterval, Max: lastInterval}
+	for left > 0 {
 		maxPause := t.config.MaxPause
 		if left <= s.trailer {
 			maxPause = trailerTime
@@ -149,7 +150,7 @@ func (t *Tracker) awaitClient(s *socket) (left int) {
 		if time.Since(progress) > maxPause || s.watch.check(s.fd, false) == resetClient {
 			return left
 		}
-		err := pause.For(t.ctx, interval)
+		err := backoff.Wait(t.ctx)
 		if now := unacknowledged(s.fd); now != left {
 			left, progress = now, time.Now()
 		}

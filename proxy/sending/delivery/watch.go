@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"glimpse/registry/base/pause"
 )
 
 const (
@@ -77,7 +79,7 @@ func (c *conn) checkAfter(w *watch, interval time.Duration) {
 		Control(c, func(fd int) { next = w.check(fd, false) })
 		switch next {
 		case keepWatching:
-			c.checkAfter(w, min(2*interval, lastInterval))
+			c.checkAfter(w, pause.Double(interval, firstInterval, lastInterval))
 		case resetClient:
 			Abort(c)
 		}

@@ -111,7 +111,8 @@ func (s *search) collectAnswers(ctx context.Context, all []*candidate) {
 	isFinal := func(c *candidate) bool {
 		return !c.answer.Pending && (c.ID != s.awaited || !c.answer.Plain.Busy && !c.answer.TLS.Busy && !c.answer.Measures)
 	}
-	for asked, interval := all, firstInterval; ; {
+	backoff := pause.Backoff{First: firstInterval, Max: maxInterval}
+	for asked := all; ; {
 		s.question.Age = time.Since(s.begin)
 		s.question.Waits = s.question.Age < measureTime
 		var asking sync.WaitGroup
@@ -127,10 +128,10 @@ func (s *search) collectAnswers(ctx context.Context, all []*candidate) {
 		case isRepetition(asked):
 			return
 		case len(pending) > 0 && s.isPatient():
-			if pause.For(ctx, interval) != nil {
+			if backoff.Wait(ctx) != nil {
 				return
 			}
-			asked, interval = pending, min(2*interval, maxInterval)
+			asked = pending
 		case len(asked) < len(all): // the other offers are out of date
 			asked = all
 		default:

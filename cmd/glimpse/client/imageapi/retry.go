@@ -9,9 +9,10 @@ import (
 
 // Retry repeats an idempotent request twice while the service does not answer.
 func Retry(ctx context.Context, do func() error) error {
-	for delay := 500 * time.Millisecond; ; delay *= 2 {
+	backoff := pause.Backoff{First: 500 * time.Millisecond, Max: time.Second}
+	for retries := 0; ; retries++ {
 		err := do()
-		if CodeOf(err) != Unreachable || delay > time.Second || pause.For(ctx, delay) != nil {
+		if CodeOf(err) != Unreachable || retries == 2 || backoff.Wait(ctx) != nil {
 			return err
 		}
 	}

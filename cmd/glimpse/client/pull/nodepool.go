@@ -145,7 +145,7 @@ func (p *nodePool) releaseFailed(n *node, err error) {
 	if now.Before(n.RetryAt) {
 		return // several connections failed at the same time; this counts as one failure
 	}
-	n.RetryAt = now.Add(min(maxRetryDelay, minRetryDelay<<min(n.failures, 10)))
+	n.RetryAt = now.Add(pause.Nth(n.failures, minRetryDelay, maxRetryDelay))
 	n.failures++
 }
 

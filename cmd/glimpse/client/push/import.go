@@ -62,7 +62,8 @@ func (c Config) awaitTask(ctx context.Context, id, known string) (t imageapi.Tas
 // waitForImport waits for the end of the task and reports its progress.
 func (c Config) waitForImport(ctx context.Context, id string) error {
 	var reported int64
-	for wait := firstPoll; ; wait = min(2*wait, lastPoll) {
+	backoff := pause.Backoff{First: firstPoll, Max: lastPoll}
+	for {
 		t, err := c.awaitTask(ctx, id, "the service has begun the import of image "+id)
 		if n := copiedBytes(t.Message); c.URL != "" && n > reported {
 			c.Progress(n - reported)
@@ -76,7 +77,7 @@ func (c Config) waitForImport(ctx context.Context, id string) error {
 		case t.Status == "failure":
 			return imageapi.Errorf(imageapi.Failed, "the import failed: %s", t.Message)
 		}
-		if err := pause.For(ctx, wait); err != nil {
+		if err := backoff.Wait(ctx); err != nil {
 			return err
 		}
 	}

@@ -47,7 +47,8 @@ func isOutcomeUnknown(err error) bool {
 func (c Config) await(ctx context.Context, id, known string, ask func(context.Context) error) error {
 	begin, isAnnounced := time.Now(), false
 	limit := outcomeLimit(c.StallTimeout)
-	for wait := firstPoll; ; wait = min(2*wait, lastPoll) {
+	backoff := pause.Backoff{First: firstPoll, Max: lastPoll}
+	for {
 		asking, cancel := context.WithTimeout(ctx, questionTimeout)
 		err := ask(asking)
 		cancel()
@@ -59,7 +60,7 @@ func (c Config) await(ctx context.Context, id, known string, ask func(context.Co
 			isAnnounced = true
 			c.warn(fmt.Sprintf("%s; waiting up to %s for the result, because %v", known, limit, err))
 		}
-		if waits && pause.For(ctx, wait) == nil {
+		if waits && backoff.Wait(ctx) == nil {
 			continue
 		}
 		if ctx.Err() != nil && time.Since(begin) < quietTime {

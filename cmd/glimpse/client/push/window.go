@@ -68,7 +68,8 @@ func (w *window) update(ctx context.Context) bool {
 	if began.Before(w.silentUntil) {
 		return false
 	}
-	for wait := minPoll; ; wait = min(2*wait, maxPoll/4) {
+	backoff := pause.Backoff{First: minPoll, Max: maxPoll / 4}
+	for {
 		asked := time.Now()
 		asking, cancel := context.WithTimeout(ctx, progressTimeout)
 		p, err := w.ask(asking, w.last)
@@ -77,7 +78,7 @@ func (w *window) update(ctx context.Context) bool {
 			w.advance(p)
 			return true
 		}
-		if !w.silentUntil.IsZero() || time.Since(began) >= answerPatience || pause.For(ctx, wait) != nil {
+		if !w.silentUntil.IsZero() || time.Since(began) >= answerPatience || backoff.Wait(ctx) != nil {
 			w.silentUntil = time.Now().Add(max(time.Second, 10*time.Since(asked))) // questions cost a tenth of the time
 			return false
 		}

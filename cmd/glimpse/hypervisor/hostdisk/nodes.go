@@ -257,7 +257,7 @@ func (n *Nodes) searchInterval() time.Duration {
 	if n.alone == 0 {
 		return listInterval
 	}
-	return min(avoidTime<<min(n.alone-1, 10), listInterval)
+	return pause.Nth(n.alone-1, avoidTime, listInterval)
 }
 
 // list searches for the nodes of the service. Requests use the known ones meanwhile.

@@ -203,7 +203,7 @@ func (w *waiter) awaitRetry(ctx context.Context, g *region) (isPassedOn bool) {
 		return false
 	}
 	share := max(roundTime/time.Duration(len(r.regions)), minRoundDelay)
-	r.last, r.delay = time.Now(), min(maxRetryDelay, share, 2*max(r.delay, firstRetryDelay/2))
+	r.last, r.delay = time.Now(), pause.Double(r.delay, firstRetryDelay, min(maxRetryDelay, share))
 	r.isExtra = !r.isExtra
 	if r.isExtra && r.offerExtra() {
 		return true

@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/google/renameio/v2"
+
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/registry/base/pause"
-
-	"github.com/google/renameio/v2"
 )
 
 // Nodes offer a disk only after they have compared its image with the hash. A disk that an earlier version has offered
@@ -25,7 +25,7 @@ func (d *Disk) awaitVerdict() {
 	if d.created { // the node has just answered without a verdict
 		wait = maxVerdictPause
 	}
-	for ; pause.For(d.ctx, wait) == nil; wait = min(max(2*wait, firstVerdictPause), maxVerdictPause) {
+	for ; pause.For(d.ctx, wait) == nil; wait = pause.Double(wait, firstVerdictPause, maxVerdictPause) {
 		ctx, cancel := context.WithTimeout(d.ctx, openTimeout)
 		found, err := d.store.config.Source.FindDisk(ctx, d.name)
 		cancel()

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"glimpse/registry/base/pause"
 	"glimpse/registry/base/systemd"
 )
 
@@ -231,7 +232,7 @@ func (c Config) keep(ctx context.Context, d descriptors) error {
 			delay = 0
 		}
 		time.Sleep(delay)
-		delay = min(maxRestartDelay, 2*delay+10*time.Millisecond)
+		delay = pause.Double(delay, 10*time.Millisecond, maxRestartDelay)
 	}
 }
 
