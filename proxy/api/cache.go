@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"glimpse/registry"
 	"glimpse/registry/image"
-
-	"github.com/valyala/fasthttp"
 )
 
 // queueDelay is the time before a node begins to read a queued image. Clients look for the
@@ -248,7 +248,7 @@ func withLegacyID(r *request, fn func(Caches, string) error) error {
 	if err != nil {
 		return err
 	}
-	if uuidPattern.MatchString(id) { // no image has another id
+	if image.IsID(id) { // no image has another id
 		if err := fn(r.server.cfg.Caches, id); err != nil {
 			return err
 		}

@@ -72,7 +72,7 @@ func (c *change) noteBody(part []byte, limit int) {
 // After a failure, the change goes on, and its line has no name.
 func (r *request) noteUpstreamRecord() {
 	works, _ := r.server.cfg.Upstream.Reachable()
-	if !works || r.change == nil || !uuidPattern.MatchString(r.change.image) {
+	if !works || r.change == nil || !image.IsID(r.change.image) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, recordTime)
@@ -97,7 +97,7 @@ func (r *request) recordChange() {
 	}
 	id := cmp.Or(c.image, path.Base(string(answer.Peek("Location"))))
 	fields, hasEffect := c.changedFields(r.mediaType())
-	if !hasEffect || !uuidPattern.MatchString(id) {
+	if !hasEffect || !image.IsID(id) {
 		return
 	}
 	t := history.Transfer{Image: id, Client: r.server.clientAddress(r.http), RequestID: r.id}

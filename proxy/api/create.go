@@ -6,11 +6,11 @@ import (
 	"strings"
 	"uuid"
 
+	"github.com/valyala/fasthttp"
+
 	"glimpse/proxy/access/policy"
 	"glimpse/proxy/access/quota"
 	"glimpse/registry/image"
-
-	"github.com/valyala/fasthttp"
 )
 
 // mediaType returns the request's Content-Type without parameters.
@@ -69,7 +69,7 @@ func (r *request) parseNewImage(body map[string]any) (image.Image, error) {
 		switch name {
 		case "id":
 			s, err := asString(name, v)
-			if err != nil || !uuidPattern.MatchString(s) {
+			if err != nil || !image.IsID(s) {
 				return m, image.Errorf(image.Invalid, "The image id must be a UUID.")
 			}
 			m.ID = s

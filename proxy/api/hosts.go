@@ -11,12 +11,12 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"glimpse/proxy/images/origin"
 	"glimpse/proxy/reports/hostreport"
 	"glimpse/registry"
 	"glimpse/registry/image"
-
-	"github.com/valyala/fasthttp"
 )
 
 // holdHeader has the seconds until a hold expires. withdrawnHeader is "true" if only holds keep the data.
@@ -129,7 +129,7 @@ func (r *request) holdParams() (id, host string, err error) {
 	if err == nil {
 		host, err = r.pathParam("host")
 	}
-	if err == nil && !uuidPattern.MatchString(id) {
+	if err == nil && !image.IsID(id) {
 		err = imageNotFound(id)
 	}
 	if err == nil {

@@ -96,7 +96,7 @@ func (u upstreamImages) load(r *request) (image.Image, error) {
 	if err != nil {
 		return image.Image{}, err
 	}
-	if !uuidPattern.MatchString(id) {
+	if !image.IsID(id) {
 		return image.Image{}, imageNotFound(id)
 	}
 	defer meter.Begin(r.ctx, meter.Database).End()

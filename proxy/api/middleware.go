@@ -12,20 +12,17 @@ import (
 	"time"
 	"uuid"
 
+	"github.com/valyala/fasthttp"
+
 	"glimpse/proxy/sending/clientconn"
 	"glimpse/registry"
 	"glimpse/registry/image"
-
-	"github.com/valyala/fasthttp"
 )
 
 // handlerFunc handles a request. serveRequest sends the returned error to the client.
 type handlerFunc func(*request) error
 
-var (
-	uuidPattern      = regexp.MustCompile(`^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$`)
-	requestIDPattern = regexp.MustCompile(`^[A-Za-z0-9._:-]{1,64}$`)
-)
+var requestIDPattern = regexp.MustCompile(`^[A-Za-z0-9._:-]{1,64}$`)
 
 const requestIDHeader = "X-Openstack-Request-Id"
 

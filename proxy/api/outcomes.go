@@ -8,15 +8,15 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/valyala/fasthttp"
+	"golang.org/x/sys/unix"
+
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/reports/history"
 	"glimpse/proxy/sending/clientconn"
 	"glimpse/proxy/sending/clientwatch"
 	"glimpse/registry"
 	"glimpse/registry/image"
-
-	"github.com/valyala/fasthttp"
-	"golang.org/x/sys/unix"
 )
 
 // transferKinds are the kinds of history.Transfer by the route.
@@ -53,7 +53,7 @@ func (r *request) beginTransfer() {
 	if kind == "" || r.http.IsHead() {
 		return
 	}
-	if !uuidPattern.MatchString(id) { // other text could be a part of a link
+	if !image.IsID(id) { // other text could be a part of a link
 		id = ""
 	}
 	t := history.Transfer{Kind: kind, Image: strings.Clone(id), Client: r.server.clientAddress(r.http), RequestID: r.id}

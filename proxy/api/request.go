@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/access/identity"
 	"glimpse/proxy/access/policy"
@@ -18,8 +20,6 @@ import (
 	"glimpse/proxy/sending/compression"
 	"glimpse/registry/base/meter"
 	"glimpse/registry/image"
-
-	"github.com/valyala/fasthttp"
 )
 
 // metadataTimeout limits a request that transfers no image data.
@@ -178,7 +178,7 @@ func (r *request) loadAnyImage(get recordReader) (image.Image, error) {
 	if err != nil {
 		return image.Image{}, err
 	}
-	if !uuidPattern.MatchString(id) {
+	if !image.IsID(id) {
 		return image.Image{}, imageNotFound(id)
 	}
 	m, err := get(r.ctx, id)

@@ -7,12 +7,12 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"glimpse/proxy/api/view"
 	"glimpse/proxy/images/importing"
 	"glimpse/registry"
 	"glimpse/registry/image"
-
-	"github.com/valyala/fasthttp"
 )
 
 var errNoTasks = image.Errorf(image.NotFound, "This service has no tasks.")
@@ -86,7 +86,7 @@ func parseTaskQuery(values url.Values, defaultLimit, maxLimit int) (registry.Tas
 		q.Limit = n
 	}
 	q.Limit = min(q.Limit, maxLimit)
-	if q.Marker != "" && !uuidPattern.MatchString(q.Marker) {
+	if q.Marker != "" && !image.IsID(q.Marker) {
 		return q, image.Errorf(image.Invalid, "Invalid marker format")
 	}
 	for name, allowed := range map[string][]string{

@@ -10,15 +10,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fasthttp/router"
+	"github.com/valyala/fasthttp"
+
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/sending/clientconn"
 	"glimpse/proxy/upstream"
 	"glimpse/registry/base/meter"
 	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
-
-	"github.com/fasthttp/router"
-	"github.com/valyala/fasthttp"
 )
 
 const (
@@ -86,7 +86,7 @@ func (s *Server) newUpstreamHandler() fasthttp.RequestHandler {
 			health(http)
 		case path == "/livez":
 			alive(http)
-		case part == "file" && http.IsGet() && !hasBody(http) && uuidPattern.MatchString(id):
+		case part == "file" && http.IsGet() && !hasBody(http) && image.IsID(id):
 			http.SetUserValue("id", id)
 			download(http)
 		default:

@@ -21,3 +21,12 @@ func NameBasedID(name string) string {
 	id[8] = id[8]&0x3f | 0x80 // the variant
 	return id.String()
 }
+
+// IsID reports whether a text is a UUID in the form of an id: with its dashes, and with nothing around it.
+func IsID(text string) bool {
+	_, err := uuid.Parse(text)
+	return err == nil && len(text) == len("00000000-0000-0000-0000-000000000000")
+}
+
+// IDPattern is IsID for the schemas of the API, in the spelling of Glance.
+const IDPattern = `^([0-9a-fA-F]){8}-([0-9a-fA-F]){4}-([0-9a-fA-F]){4}-([0-9a-fA-F]){4}-([0-9a-fA-F]){12}$`

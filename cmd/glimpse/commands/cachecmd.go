@@ -205,7 +205,7 @@ func (c cacheRemove) Run(ctx context.Context, out io.Writer) error {
 		if len(missing) > 0 {
 			fmt.Fprintln(out, "not in the cache of this node:", printable(strings.Join(missing, ", ")))
 		}
-		if !c.All && len(missing) == len(c.Images) && !slices.ContainsFunc(missing, imageapi.IsID) {
+		if !c.All && len(missing) == len(c.Images) && !slices.ContainsFunc(missing, image.IsID) {
 			fmt.Fprintln(out, "a node without a database knows no names; glimpse image list shows the ids")
 		}
 		if err == nil && len(missing) < len(c.Images) {

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/santhosh-tekuri/jsonschema/v6"
+
 	"glimpse/proxy/api/view"
 	"glimpse/registry/image"
-
-	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
 // Properties contains the schemas of properties by name. It never changes.
@@ -152,15 +152,13 @@ func (p *Properties) Value(name string, v any) (string, error) {
 	return text, nil
 }
 
-const uuidPattern = `^([0-9a-fA-F]){8}-([0-9a-fA-F]){4}-([0-9a-fA-F]){4}-([0-9a-fA-F]){4}-([0-9a-fA-F]){12}$`
-
 // Default returns the schemas that a Glance has without changes of the operator.
 func Default() map[string]any {
 	text := func(description string) map[string]any {
 		return map[string]any{"type": "string", "description": description}
 	}
 	image := func(description string) map[string]any {
-		return map[string]any{"type": []string{"null", "string"}, "pattern": uuidPattern, "description": description}
+		return map[string]any{"type": []string{"null", "string"}, "pattern": image.IDPattern, "description": description}
 	}
 	deletion := text("Whether the encryption key is deleted together with the image.")
 	deletion["enum"] = []string{"on_image_deletion", "do_not_delete"}

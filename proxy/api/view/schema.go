@@ -1,8 +1,10 @@
 package view
 
-import "maps"
+import (
+	"maps"
 
-const uuidPattern = `^([0-9a-fA-F]){8}-([0-9a-fA-F]){4}-([0-9a-fA-F]){4}-([0-9a-fA-F]){4}-([0-9a-fA-F]){12}$`
+	"glimpse/registry/image"
+)
 
 // schemaOf returns the schema of a type, or of a list of types. more are pairs of keyword and value.
 func schemaOf(kind any, more ...any) map[string]any {
@@ -44,7 +46,7 @@ func imageProperties(diskFormats, containerFormats []string) map[string]any {
 		return described("integer", description, "minimum", 0, "maximum", 1<<31-1)
 	}
 	return map[string]any{
-		"id":               described("string", "Identifier of the image.", "pattern", uuidPattern),
+		"id":               described("string", "Identifier of the image.", "pattern", image.IDPattern),
 		"name":             described(strOrNull, "Name of the image.", "maxLength", 255),
 		"status":           readOnly("string", "Status of the image.", "enum", []string{"queued", "saving", "active", "killed", "deleted", "uploading", "importing", "pending_delete", "deactivated"}),
 		"visibility":       described("string", "Scope of the projects that can see the image.", "enum", []string{"community", "public", "private", "shared"}),
@@ -99,7 +101,7 @@ func ImagesSchema(imageSchema map[string]any) map[string]any {
 func MemberSchema() map[string]any {
 	return map[string]any{"name": "member", "properties": map[string]any{
 		"created_at": described("string", "Time when the project became a member."), "updated_at": described("string", "Time of the last change."),
-		"image_id":  described("string", "Id of the shared image.", "pattern", uuidPattern),
+		"image_id":  described("string", "Id of the shared image.", "pattern", image.IDPattern),
 		"member_id": described("string", "Id of the project that is a member."), "schema": schemaOf("string", "readOnly", true),
 		"status": described("string", "Whether the project has accepted the image.", "enum", []string{"pending", "accepted", "rejected"}),
 	}}
@@ -134,7 +136,7 @@ func TasksSchema() map[string]any { return unpagedSchema("tasks", taskSchema()) 
 func taskSchema() map[string]any {
 	readOnly := schemaOf("string", "readOnly", true)
 	return map[string]any{"name": "task", "properties": map[string]any{
-		"id":         described("string", "Identifier of the task.", "pattern", uuidPattern),
+		"id":         described("string", "Identifier of the task.", "pattern", image.IDPattern),
 		"type":       described("string", "Type of the task.", "enum", []string{"import", "api_image_import", "location_import"}),
 		"status":     described("string", "Status of the task.", "enum", []string{"pending", "processing", "success", "failure"}),
 		"owner":      described("string", "Id of the project that owns the task."),

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
@@ -227,15 +226,13 @@ func parseOwnUpload(st *origin.Store, at backends.Locator) (imageID, token strin
 	return backends.ParseImageKey(origin.ObjectKey(image.Secret(at.Reveal())))
 }
 
-// keyWithToken matches the private keys of uploads. Glance never uses such keys.
-var keyWithToken = regexp.MustCompile(`^([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})[-.]([0-9a-f]{32})$`)
-
 // tokenKey returns the image id and the token in a locator. It does not parse the locator as
 // a URL, because the S3 URLs of Glance contain the secret key without escaping.
 func tokenKey(at backends.Locator) (imageID, token string, ok bool) {
 	for part := range strings.SplitSeq(at.Reveal(), "/") {
-		if m := keyWithToken.FindStringSubmatch(part); m != nil {
-			return m[1], m[2], true
+		// Only the private keys of uploads have a token, and Glimpse writes them in lower case. Glance uses no such keys.
+		if id, token, _ := backends.ParseImageKey(part); token != "" && id == strings.ToLower(id) {
+			return id, token, true
 		}
 	}
 	return "", "", false

@@ -14,13 +14,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/klauspost/compress/s2"
+	"github.com/klauspost/compress/zstd"
+
 	"glimpse/backends/httpread"
 	"glimpse/cachestore/blake3"
 	"glimpse/proxy/formats/holes"
 	"glimpse/registry"
-
-	"github.com/klauspost/compress/s2"
-	"github.com/klauspost/compress/zstd"
+	"glimpse/registry/image"
 )
 
 // FindDisk returns the disk with this name in Nova's image cache, a SHA-1, or NotFound if Nova must download the image.
@@ -33,7 +34,7 @@ func (s *Session) FindDisk(ctx context.Context, base, sha1 string) (d Disk, err 
 		WasDamaged bool `json:"was_damaged"`
 	}
 	err = s.callJSON(ctx, request{method: "GET", base: base, path: disksPath + url.PathEscape(sha1)}, http.StatusOK, &found)
-	if err == nil && (!IsID(found.ID) || found.Size <= 0) {
+	if err == nil && (!image.IsID(found.ID) || found.Size <= 0) {
 		err = Errorf(Unreachable, "%s sends no disk", base)
 	}
 	return Disk{

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"glimpse/registry/image"
 )
 
 // NamePattern matches the names that match one of the patterns, in which * stands for any text and ? for any character.
@@ -85,7 +87,7 @@ func (s *Session) FindImage(ctx context.Context, what string) (m Image, err erro
 
 // FindRecord is like FindImage, and returns all attributes.
 func (s *Session) FindRecord(ctx context.Context, what string) (Record, error) {
-	if IsID(what) {
+	if image.IsID(what) {
 		if m, err := s.ShowRecord(ctx, what); CodeOf(err) != NotFound {
 			return m, err
 		}
@@ -120,7 +122,7 @@ func (s *Session) mentionOffers(ctx context.Context, name string, notFound error
 // must be exactly the same. A hidden image needs its id.
 func (s *Session) FindForDeletion(ctx context.Context, what string) (Record, error) {
 	//mutate:false cmd/glimpse/commands.TestDeleteNeedsAnExactName
-	if IsID(what) {
+	if image.IsID(what) {
 		return s.ShowRecord(ctx, what)
 	}
 	listExact := func(query url.Values) ([]Record, error) {

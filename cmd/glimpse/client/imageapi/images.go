@@ -9,7 +9,6 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,11 +48,6 @@ func (m *Image) UnmarshalJSON(b []byte) error {
 	type fields Image
 	return json.Unmarshal(b, (*fields)(m))
 }
-
-var uuidPattern = regexp.MustCompile(`^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$`)
-
-// IsID reports whether a text has the form of an image id.
-func IsID(text string) bool { return uuidPattern.MatchString(text) }
 
 // NameFilter returns the value of the parameter "name" that selects the images with this name.
 func NameFilter(name string) string {

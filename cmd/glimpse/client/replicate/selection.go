@@ -9,6 +9,7 @@ import (
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/swap"
+	"glimpse/registry/image"
 )
 
 // Selection selects images in the source. It also selects the copies that it matches in the target, so that an original
@@ -101,7 +102,7 @@ func (s Selection) load(
 func (s Selection) find(
 	ctx context.Context, from *imageapi.Session, text string, findIDs func(string) []string,
 ) ([]imageapi.Record, error) {
-	if imageapi.IsID(text) {
+	if image.IsID(text) {
 		for _, id := range findIDs(text) {
 			m, err := from.ShowRecord(ctx, id)
 			if err == nil && s.allows(m) {

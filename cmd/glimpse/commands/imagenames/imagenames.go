@@ -64,7 +64,7 @@ func findByName(ctx context.Context, db *sqlstore.DB, name string, restorable bo
 // FindIDToRemove is like Find, but also accepts the id of a deleted image, which can still be in the caches.
 func FindIDToRemove(ctx context.Context, db *sqlstore.DB, what string) (string, error) {
 	m, err := Find(ctx, db, what)
-	if image.KindOf(err) == image.NotFound && imageapi.IsID(what) {
+	if image.KindOf(err) == image.NotFound && image.IsID(what) {
 		return what, nil
 	}
 	return m.ID, err
