@@ -221,7 +221,7 @@ func (j clusterJoinCmd) check(ctx context.Context, c config.Config, out io.Write
 // listFolders returns the folders of the file stores.
 func listFolders(c config.Config) (paths []adopt.Path) {
 	for _, id := range slices.Sorted(maps.Keys(c.Stores)) {
-		s, _ := open.Decode(id, c.Stores[id], open.Dirs{Data: c.DataDir, Config: c.FilesDir()}) // c is valid
+		s, _ := c.DecodeStore(id) // c is valid
 		if f, ok := s.Driver.(*open.File); ok {
 			for _, p := range f.Paths {
 				paths = append(paths, adopt.Path{Key: "stores." + id + ".path", Path: p.Path, Write: !s.ReadOnly})

@@ -9,12 +9,12 @@ import (
 	"slices"
 	"strings"
 
+	"go.yaml.in/yaml/v3"
+
 	"glimpse/backends/open"
 	"glimpse/registry/base/secret"
 	"glimpse/registry/base/settings"
 	"glimpse/registry/image"
-
-	"go.yaml.in/yaml/v3"
 )
 
 // DefaultSource is the source of a value that nobody has set.
@@ -76,7 +76,7 @@ func (c Config) allKeys() (all []sourcedKey) {
 	}
 	add("", slices.DeleteFunc(settings.Keys(&c), func(k settings.Key) bool { return k.Path == "stores" }))
 	for _, id := range slices.Sorted(maps.Keys(c.Stores)) {
-		if oc, err := open.Decode(id, c.Stores[id], open.Dirs{Data: c.DataDir, Config: c.FilesDir()}); err == nil { // a start reports it
+		if oc, err := c.DecodeStore(id); err == nil { // a start reports it
 			add("stores."+id+".", slices.Concat(settings.Keys(&oc.CommonConfig), settings.Keys(oc.Driver)))
 		}
 	}

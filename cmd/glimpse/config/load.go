@@ -12,6 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"glimpse/backends/open"
 	"glimpse/registry/base/advice"
 	"glimpse/registry/base/bounded"
 	"glimpse/registry/base/settings"
@@ -174,6 +175,11 @@ func (c *Config) DefaultPolicyPaths() (paths []string) {
 		paths = append(paths, settings.ResolvePath(c.FilesDir(), path))
 	}
 	return paths
+}
+
+// DecodeStore returns the settings of the store with this id.
+func (c *Config) DecodeStore(id string) (open.Config, error) {
+	return open.Decode(id, c.Stores[id], open.Dirs{Data: c.DataDir, Config: c.FilesDir()})
 }
 
 // FilesDir returns the folder for relative paths of configuration files.

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"glimpse/backends/open"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/reports/notifications"
 	"glimpse/proxy/sending/direct"
@@ -161,7 +160,7 @@ func (c *Config) validateStores(bad func(key, format string, args ...any)) (errs
 			bad("stores."+id, "invalid store id; use letters, digits, - and _, and do not begin with os_glance_")
 			continue
 		}
-		s, err := open.Decode(id, c.Stores[id], open.Dirs{Data: c.DataDir, Config: c.FilesDir()})
+		s, err := c.DecodeStore(id)
 		if err != nil {
 			errs = append(errs, err)
 			continue

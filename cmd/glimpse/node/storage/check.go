@@ -29,7 +29,7 @@ func CheckStores(ctx context.Context, c config.Config) error {
 	var errs []error
 	quota := cachestore.UploadQuota(int64(c.Cache.Memory.Size), chunk.DefaultGeometry)
 	for _, id := range slices.Sorted(maps.Keys(c.Stores)) {
-		oc, err := open.Decode(id, c.Stores[id], open.Dirs{Data: c.DataDir, Config: c.FilesDir()})
+		oc, err := c.DecodeStore(id)
 		if err == nil {
 			oc.ChunkSize = chunk.DefaultGeometry.ChunkSize
 			var part int64

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"glimpse/backends/open"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/services/keeping"
 	"glimpse/registry"
@@ -13,8 +12,8 @@ import (
 // KeepRules returns the keys keep and keep_rate of the stores that set them.
 func KeepRules(c config.Config) map[string]keeping.StoreRules {
 	all := map[string]keeping.StoreRules{}
-	for id, keys := range c.Stores {
-		oc, err := open.Decode(id, keys, open.Dirs{Data: c.DataDir, Config: c.FilesDir()})
+	for id := range c.Stores {
+		oc, err := c.DecodeStore(id)
 		if err == nil && (len(oc.Keep) > 0 || oc.KeepRate > 0) { // config.Load has returned the errors
 			all[id] = keeping.StoreRules{Rules: oc.Keep, Rate: int64(oc.KeepRate), Zone: oc.Zone}
 		}

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"glimpse/backends/open"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/registry/base/pemfile"
 )
@@ -115,8 +114,8 @@ func CertificateFiles(c config.Config) map[string]string {
 	address := c.Registry.URL.Reveal()
 	args, _ := url.ParseQuery(address[strings.LastIndexByte(address, '?')+1:]) // the database reports an invalid URL
 	files["registry.url.ssl_cert"], files["registry.url.ssl_ca"] = args.Get("ssl_cert"), args.Get("ssl_ca")
-	for id, keys := range c.Stores {
-		if oc, err := open.Decode(id, keys, open.Dirs{Data: c.DataDir, Config: c.FilesDir()}); err == nil {
+	for id := range c.Stores {
+		if oc, err := c.DecodeStore(id); err == nil {
 			key, file := oc.CAFile()
 			files["stores."+id+"."+key] = file
 		}

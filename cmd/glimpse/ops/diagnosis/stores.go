@@ -18,8 +18,8 @@ import (
 // DecodeStores returns the valid stores of a configuration by their ids.
 func DecodeStores(c config.Config) map[string]open.Config {
 	stores := map[string]open.Config{}
-	for id, keys := range c.Stores {
-		if oc, err := open.Decode(id, keys, open.Dirs{Data: c.DataDir, Config: c.FilesDir()}); err == nil {
+	for id := range c.Stores {
+		if oc, err := c.DecodeStore(id); err == nil {
 			stores[id] = oc
 		}
 	}

@@ -260,7 +260,7 @@ func (m *maker) selectStores(c config.Config) (map[string]open.Config, error) {
 	}
 	var writable []string
 	for _, id := range slices.Sorted(maps.Keys(c.Stores)) {
-		s, err := open.Decode(id, c.Stores[id], open.Dirs{Data: c.DataDir, Config: c.FilesDir()})
+		s, err := c.DecodeStore(id)
 		if err != nil {
 			return nil, err
 		}
