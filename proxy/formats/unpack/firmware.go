@@ -5,6 +5,8 @@ import (
 	"encoding/xml"
 	"io"
 	"strings"
+
+	"glimpse/registry/base/usertext"
 )
 
 // maxDescription is the part of an OVF file that counts. Licences in several languages can precede the hardware.
@@ -16,7 +18,7 @@ func (l *listing) readFirmware(m member) error {
 		return nil
 	}
 	text, err := io.ReadAll(io.LimitReader(m.reader(), maxDescription))
-	if err == nil && namesUEFI(decodeText(text)) {
+	if err == nil && namesUEFI(usertext.Decode(text)) {
 		l.FoundUEFI()
 	}
 	return err

@@ -30,7 +30,7 @@ func TestFormatIsDetectedFromContent(t *testing.T) {
 func TestFilesWithoutDiskAreRefused(t *testing.T) {
 	encodings := []encoding.Encoding{encoding.Nop, unicode.UTF8BOM}
 	for _, order := range []unicode.Endianness{unicode.BigEndian, unicode.LittleEndian} {
-		encodings = append(encodings, unicode.UTF16(order, unicode.UseBOM), unicode.UTF16(order, unicode.IgnoreBOM))
+		encodings = append(encodings, unicode.UTF16(order, unicode.UseBOM))
 	}
 	for text, want := range map[string]string{
 		"\r\n<!DOCTYPE html>" + strings.Repeat("<p>", HeadSize): "web page",
@@ -56,6 +56,7 @@ func TestFilesWithoutDiskAreRefused(t *testing.T) {
 	expect(t, "a.iso", []byte("d8:announce3:url4:infod6:pieces1:\x00ee"), nil, "torrent")
 	expect(t, "a.img", nil, nil, "is empty")
 	expect(t, "a.raw", []byte("404 page not found\x00\n"), nil, "error message")
+	expect(t, "a.raw", []byte("403: Zugriff f\xfcr alle gesperrt"), nil, "error message")
 	expect(t, "a.raw.gz", gz(t, nil), nil, "is empty")
 	expect(t, "a.qcow2", disk, nil, "has the format raw")
 	expect(t, "a.QCOW2.gz", gz(t, disk), nil, "has the format raw")

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"glimpse/registry/base/usertext"
 	"glimpse/registry/image"
 )
 
@@ -34,7 +35,7 @@ func (l *listing) listedHashes(m member) (hashes []string) {
 			continue
 		}
 		isEnd := func(r rune) bool { return r == '\r' || r == '\n' || r == 0 }
-		for line := range strings.FieldsFuncSeq(string(decodeText(manifest.head)), isEnd) {
+		for line := range strings.FieldsFuncSeq(string(usertext.Decode(manifest.head)), isEnd) {
 			if name, hash := parseManifestLine(line); strings.EqualFold(name, m.name) {
 				hashes = append(hashes, hash)
 			}

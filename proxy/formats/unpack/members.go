@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"glimpse/registry/base/usertext"
 	"glimpse/registry/image"
 )
 
@@ -174,7 +175,7 @@ func roleOf(f file) role {
 		return namedDisk
 	case format != "raw", hasPartitions(f.head) && !f.isSmall():
 		return unnamedDisk
-	case k.hasNoDisk, isText(decodeText(f.head)), len(f.head) < sector && !k.isArchive():
+	case k.hasNoDisk, isText(usertext.Decode(f.head)), len(f.head) < sector && !k.isArchive():
 		return notes
 	}
 	return unknown

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"regexp"
 	"slices"
+
+	"glimpse/registry/base/usertext"
 )
 
 // Clouds also keep configurations, scripts and root file systems as images. This file tells them from sure mistakes.
@@ -36,14 +38,14 @@ func (o Options) promisesDisk() bool {
 
 // isSureMistake decides about a file that is no disk, no kernel and no ramdisk.
 func (o Options) isSureMistake(f file, hasBootName bool) bool {
-	text := decodeText(f.head)
+	text := usertext.Decode(f.head)
 	switch {
 	//mutate:replace TestSureMistakesStayRefused o.promisesDisk(), isDiskName(f.name), =>
 	case o.promisesDisk(), isDiskName(f.name), IsArchiveName(f.name):
 		return true
 	case lfsPointer.Match(text), torrent.Match(f.head): // these files stand for another file
 		return true
-	case o.Format == "" && webPage.Match(bytes.TrimPrefix(f.head, []byte("\ufeff"))): // the user can insist with a format
+	case o.Format == "" && webPage.Match(text): // the user can insist with a format
 		return true
 	case htmlPage.Match(text):
 		return endingOf(f.name) != "html" && endingOf(f.name) != "htm"

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 
+	"glimpse/registry/base/usertext"
 	"glimpse/registry/image"
 )
 
@@ -103,7 +104,7 @@ func PacksDisk(ctx context.Context, r io.Reader, o Options) bool {
 	if err != nil || !disk.IsArchive || disk.IsBootFile {
 		return false
 	}
-	return !isText(decodeText(readHead("", -1, io.LimitReader(disk, sector)).head))
+	return !isText(usertext.Decode(readHead("", -1, io.LimitReader(disk, sector)).head))
 }
 
 // Open returns the disk in a file that can be read only once.

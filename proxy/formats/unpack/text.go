@@ -3,10 +3,8 @@ package unpack
 import (
 	"bytes"
 	"regexp"
-	"unicode/utf8"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"glimpse/registry/base/usertext"
 )
 
 var (
@@ -28,7 +26,7 @@ const (
 // describeText describes a text that servers send instead of a disk, such as an error page. Other texts count only if a disk is
 // likely, because users also store scripts and test data as images. The result is "" for all other files.
 func describeText(f file, suggestsDisk bool) string {
-	text := decodeText(f.head)
+	text := usertext.Decode(f.head)
 	if len(text) < sector && bytes.Count(text, []byte{0}) == 1 { // programs in C may send the end of their string
 		text = bytes.ReplaceAll(text, []byte{0}, nil)
 	}
@@ -51,29 +49,12 @@ func describeText(f file, suggestsDisk bool) string {
 	return ""
 }
 
-// decodeText removes a byte order mark, and converts UTF-16 to UTF-8.
-func decodeText(head []byte) []byte {
-	var fallback transform.Transformer = transform.Nop
-	if len(head) >= 4 && head[0] != 0 && head[1] == 0 && head[2] != 0 && head[3] == 0 {
-		fallback = unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewDecoder()
-	} else if len(head) >= 4 && head[0] == 0 && head[1] != 0 && head[2] == 0 && head[3] != 0 {
-		fallback = unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM).NewDecoder()
-	}
-	text, _, _ := transform.Bytes(unicode.BOMOverride(fallback), head) // the decoders replace invalid bytes
-	return text
-}
-
-// isText accepts UTF-8, and older encodings if most characters are ASCII.
-func isText(text []byte) bool {
+// isText reports whether data has characters, and none of them is a control character that texts lack. Bytes that are
+// not UTF-8 prove nothing: a cut or another encoding leaves them in a text, and a disk may consist of them.
+func isText(data []byte) bool {
 	const endOfFile, escape = 0x1a, 0x1b
-	other := 0
-	for _, b := range text {
-		if b < ' ' && (b < '\t' || b > '\r') && b != endOfFile && b != escape {
-			return false
-		}
-		if b >= utf8.RuneSelf {
-			other++
-		}
-	}
-	return len(text) > 0 && (other <= len(text)/5 || utf8.Valid(text))
+	text := bytes.ToValidUTF8(data, nil)
+	return len(text) > 0 && !bytes.ContainsFunc(text, func(r rune) bool {
+		return r < ' ' && (r < '\t' || r > '\r') && r != endOfFile && r != escape
+	})
 }

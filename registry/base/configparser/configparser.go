@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"glimpse/registry/base/usertext"
 )
 
 // File contains the sections of a file.
@@ -47,7 +49,7 @@ func Parse(text string, defaults map[string]string) (*File, error) {
 	var section *Section
 	var current *value // the value that an indented line continues
 	indent := 0
-	text = strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text)
+	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(usertext.Decode(text))
 	for i, line := range strings.Split(text, "\n") {
 		content := strings.TrimSpace(line)
 		//mutate:false TestValuesEqualThoseOfPython

@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"glimpse/registry/base/bounded"
+	"glimpse/registry/base/usertext"
 )
 
 // maxFileSize limits the memory for a wrong file. The largest sample file of Glance has 200 KiB.
@@ -51,7 +52,7 @@ func parseFile(path string) (*file, error) {
 // parse reads the text of a file. Indented lines continue a value, until an empty line or a comment.
 func (f *file) parse(text string) (line int, err error) {
 	section, option := "", "" // option is "" if no value can continue
-	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, "\ufeff"))
+	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(usertext.Decode(text))
 	for l := range strings.SplitSeq(text, "\n") {
 		line++
 		l = strings.TrimRightFunc(l, unicode.IsSpace)

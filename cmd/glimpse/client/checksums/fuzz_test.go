@@ -9,11 +9,12 @@ import (
 	"strings"
 	"testing"
 
-	"glimpse/bench/testkit"
-
 	"github.com/ProtonMail/go-crypto/openpgp"
 	"github.com/ProtonMail/go-crypto/openpgp/packet"
 	"golang.org/x/text/encoding/unicode"
+
+	"glimpse/bench/testkit"
+	"glimpse/registry/base/usertext"
 )
 
 // readSample returns the list SUMS, or a key or a signature of this list. GnuPG 1.4 has written them, version 3 with
@@ -39,7 +40,7 @@ func FuzzList(f *testing.F) {
 		}
 		algorithm, digits := hash.Split()
 		length, known := map[string]int{"sha256": 64, "sha512": 128}[algorithm]
-		if !known || len(digits) != length || !bytes.Contains(bytes.ToLower(decodeText(list)), []byte(digits)) {
+		if !known || len(digits) != length || !bytes.Contains(bytes.ToLower(usertext.Decode(list)), []byte(digits)) {
 			t.Errorf("%q has the hash %s in %q", name, hash, list)
 		}
 	})

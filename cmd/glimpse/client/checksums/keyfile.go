@@ -7,11 +7,12 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/proxy/images/importing/fetch"
-
 	"github.com/ProtonMail/go-crypto/openpgp"
 	"github.com/ProtonMail/go-crypto/openpgp/packet"
+
+	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/proxy/images/importing/fetch"
+	"glimpse/registry/base/usertext"
 )
 
 // The tags of packets, from RFC 4880.
@@ -85,7 +86,7 @@ func (k *keyring) add(file []byte) (isDamaged bool, err error) {
 // splitFile returns the packets of the binary parts and of the armored blocks. cat joins files of both forms. Text inside of
 // a packet is never a block: anybody can add a signature with any text to a key on a key server.
 func splitFile(file []byte) (parts [][]byte, isDamaged bool) {
-	for file = decodeText(file); len(file) > 0; {
+	for file = usertext.Decode(file); len(file) > 0; {
 		file = bytes.TrimLeft(file, " \t\r\n")
 		//mutate:replace TestTextInsideOfKeyAddsNoKey n > 0 => n > 0 && !armoredBlock.Match(file)
 		if n := lengthOfPackets(file); n > 0 {

@@ -7,11 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"glimpse/cmd/glimpse/client/imageapi"
-
 	"github.com/ProtonMail/go-crypto/openpgp"
 	"github.com/ProtonMail/go-crypto/openpgp/armor"
 	"github.com/ProtonMail/go-crypto/openpgp/packet"
+
+	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/registry/base/usertext"
 )
 
 // keyring contains the keys that the user trusts.
@@ -29,7 +30,7 @@ var (
 // unarmor returns the packets of each valid block of a text, or else the file itself. The library reads only the first block,
 // but vendors put several keys into one file.
 func unarmor(file []byte) (blocks [][]byte) {
-	for _, text := range armoredBlock.FindAll(decodeText(file), -1) {
+	for _, text := range armoredBlock.FindAll(usertext.Decode(file), -1) {
 		block, err := armor.Decode(strings.NewReader(undoCopying.Replace(string(text))))
 		if err != nil {
 			continue

@@ -8,10 +8,8 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/registry/base/usertext"
 	"glimpse/registry/image"
-
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 )
 
 // entry is a line of a list.
@@ -37,7 +35,7 @@ var (
 // parse skips the lines that are no entries, as sha256sum does.
 func parse(list []byte) (all entries) {
 	section := ""
-	for _, line := range strings.FieldsFunc(string(decodeText(list)), func(r rune) bool { return r == '\n' || r == '\r' }) {
+	for _, line := range strings.FieldsFunc(string(usertext.Decode(list)), func(r rune) bool { return r == '\n' || r == '\r' }) {
 		line, isEscaped := strings.CutPrefix(strings.TrimSpace(line), `\`)
 		var algorithm, name, digits string
 		if m := heading.FindStringSubmatch(line); m != nil {
@@ -60,15 +58,6 @@ func parse(list []byte) (all entries) {
 		all = append(all, entry{strings.TrimPrefix(name, "./"), hash})
 	}
 	return all
-}
-
-// decodeText converts a text with a byte order mark, as Windows saves it, to UTF-8. Other data stays as it is.
-func decodeText(text []byte) []byte {
-	decoded, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), text)
-	if err != nil {
-		return text
-	}
-	return decoded
 }
 
 // parseList returns an error for a file without entries.

@@ -12,12 +12,13 @@ import (
 	"slices"
 	"time"
 
-	"glimpse/cmd/glimpse/client/imageapi"
-
 	"github.com/ProtonMail/go-crypto/openpgp"
 	"github.com/ProtonMail/go-crypto/openpgp/clearsign"
 	pgperrors "github.com/ProtonMail/go-crypto/openpgp/errors"
 	"github.com/ProtonMail/go-crypto/openpgp/packet"
+
+	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/registry/base/usertext"
 )
 
 // signedText is a text with a valid signature.
@@ -38,7 +39,7 @@ func withoutSignature(list []byte) []byte {
 	if text, _, ok := openMessage(list); ok {
 		return text
 	}
-	if block, _ := clearsign.Decode(decodeText(list)); block != nil {
+	if block, _ := clearsign.Decode(usertext.Decode(list)); block != nil {
 		return block.Plaintext
 	}
 	return list
@@ -59,7 +60,7 @@ func (k keyring) verifyInline(list []byte) (signedText, error) {
 	if text, signatures, ok := openMessage(list); ok {
 		return k.verifyDetached(text, signatures)
 	}
-	list = restoreLines(decodeText(list))
+	list = restoreLines(usertext.Decode(list))
 	block, _ := clearsign.Decode(list)
 	if block == nil && bytes.Contains(list, []byte("-----BEGIN PGP SIGNED MESSAGE-----")) {
 		return signedText{}, errNoSignature

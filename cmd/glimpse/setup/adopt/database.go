@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"glimpse/registry/base/osloconfig"
+	"glimpse/registry/base/usertext"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 )
@@ -133,6 +134,7 @@ func (c *converter) addOptionFile(u *connection, isPyMySQL bool, setting oslocon
 			"run this command where Glance has the file, as a user who may read it")
 		return
 	}
+	text = usertext.Decode(text)
 	if !isPyMySQL && includes.Match(text) {
 		c.Report.add(Action, setting, "the option file includes other files: add their settings for TLS to registry.url")
 	}
@@ -147,7 +149,7 @@ var includes = regexp.MustCompile(`(?m)^\s*!include`)
 // An option without a value is "1". PyMySQL knows neither escapes nor comments after a value.
 func parseOptionFile(text string, groups []string, isPyMySQL bool) map[string]string {
 	options := map[string]string{}
-	text = strings.NewReplacer("\ufeff", "", "\r", "\n").Replace(text)
+	text = strings.ReplaceAll(text, "\r", "\n")
 	for _, group := range groups {
 		inGroup := false
 		for line := range strings.Lines(text) {

@@ -30,7 +30,7 @@ func FuzzOptionFile(f *testing.F) {
 	}
 	file := filepath.Join(f.TempDir(), "my.cnf")
 	f.Fuzz(func(t *testing.T, user, password, ca, other string, isPyMySQL bool) {
-		if strings.ContainsAny(user+" "+password+" "+ca, "\r\n\ufeff") {
+		if strings.ContainsAny(user+" "+password+" "+ca, "\r\n") {
 			return
 		}
 		other = strings.ReplaceAll(other, "[", "#[") // begins no group
