@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"glimpse/registry/base/usertext"
 )
 
 // MaxSize limits an invitation, in bytes.
@@ -40,13 +42,14 @@ type Invitation struct {
 	// Files has the files that Config names below filesMark. The names of folders end with a slash.
 	Files map[string]string `yaml:"files"`
 	// Sources has the original path of each file or folder, by its name in Files. Invitations of 0.5.0 have none.
-	Sources    map[string]string `yaml:"sources,omitempty"`
-	CA         string            `yaml:"ca"`
-	Cert       string            `yaml:"cert"`
-	Key        string            `yaml:"key"`
-	GossipKeys string            `yaml:"gossip_keys"`
+	Sources map[string]string `yaml:"sources,omitempty"`
+	CA      string            `yaml:"ca"`
+	Cert    string            `yaml:"cert"`
+	Key     string            `yaml:"key"`
 	// HTTPS has the content of Request.HTTPSFile. Invitations of 0.9.0 have none.
 	HTTPS string `yaml:"https,omitempty"`
+	// GossipKeys must be the last value of the file: it ends with exactly one line feed, which Decode can restore.
+	GossipKeys string `yaml:"gossip_keys"`
 
 	// Serial differs between any two invitations. Decode sets it.
 	Serial string `yaml:"-"`
@@ -75,34 +78,21 @@ var errTooLarge = fmt.Errorf("the files that the configuration names have more t
 // ErrExpired comes with the invitation.
 var ErrExpired = errors.New("the invitation expired")
 
-// maxLastLines is the number of line feeds that may be missing at the end.
-const maxLastLines = 16
-
-// restoreBody undoes what editors and deployment tools do to the end of a file. It returns nil unless the checksum fits.
-func restoreBody(body []byte, sum string) []byte {
-	if checksum(body) == sum {
-		return body
-	}
-	body = bytes.Clone(bytes.TrimRight(body, " \t\n"))
-	for range maxLastLines {
-		//mutate:true TestChangedInvitationIsRefused
-		if body = append(body, '\n'); checksum(body) == sum {
-			return body
-		}
-	}
-	return nil
-}
-
 // Decode returns the invitation in a file, if it is complete and has not expired. Errors contain nothing of the file.
 func Decode(text []byte, now time.Time) (*Invitation, error) {
-	text = bytes.ReplaceAll(bytes.TrimLeft(text, "\ufeff \t\r\n"), []byte("\r\n"), []byte("\n")) // YAML escapes a CR in a value
-	first, body, _ := bytes.Cut(bytes.TrimSuffix(text, []byte("\r")), []byte("\n"))
+	const space = " \t\r\n"
+	text = bytes.ReplaceAll(usertext.Decode(text), []byte("\r\n"), []byte("\n")) // YAML escapes a CR in a value
+	first, body, _ := bytes.Cut(bytes.TrimLeft(text, space), []byte("\n"))
 	sum, ok := bytes.CutPrefix(first, []byte(header))
 	if !ok {
 		return nil, errors.New("this is no invitation that this version can read; glimpse cluster invite writes one")
 	}
 	v := &Invitation{Serial: string(sum)}
-	if body = restoreBody(body, v.Serial); body == nil || yaml.Unmarshal(body, v) != nil {
+	if checksum(body) != v.Serial { // editors and deployment tools change the end of a file
+		body = append(bytes.TrimRight(body, space), '\n')
+	}
+	//mutate:replace TestChangedInvitationIsRefused checksum(body) != v.Serial || =>
+	if checksum(body) != v.Serial || yaml.Unmarshal(body, v) != nil {
 		return nil, errors.New("the invitation is incomplete or was changed; copy it again, and change keys with --set")
 	}
 	for name := range v.Files {

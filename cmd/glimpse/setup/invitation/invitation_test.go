@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/text/encoding/unicode"
+
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/cluster/ca"
@@ -301,16 +303,32 @@ func TestClusterInFrontOfGlanceNeedsAddresses(t *testing.T) {
 }
 
 func TestInvitationSurvivesEditorsAndDeploymentTools(t *testing.T) {
-	_, file := newInviter(t).invite(shared)
+	v, _ := newInviter(t).invite(shared)
+	v.HTTPS = "a certificate\n\n\n"
+	file, err := v.Encode()
+	testkit.Must(t, err)
 	want, err := Decode(file, time.Now())
 	testkit.Must(t, err)
 	windows := bytes.ReplaceAll(file, []byte("\n"), []byte("\r\n"))
+	utf16, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().Bytes(windows)
+	testkit.Must(t, err)
 	for name, text := range map[string][]byte{
-		"CRLF": windows, "no last line feed": bytes.TrimSpace(file), "both": bytes.TrimSuffix(windows, []byte("\n")),
+		"UTF-16": utf16,
+		"CRLF":   windows, "no last line feed": bytes.TrimSpace(file), "both": bytes.TrimSuffix(windows, []byte("\n")),
 		"byte order mark": append([]byte("\ufeff"), windows...), "further lines": []byte("\n" + string(file) + "\n \n"),
 	} {
-		if got, err := Decode(text, time.Now()); err != nil || got.Serial != want.Serial || got.GossipKeys != want.GossipKeys {
+		got, err := Decode(text, time.Now())
+		if err != nil || got.Serial != want.Serial || got.GossipKeys != want.GossipKeys || got.HTTPS != v.HTTPS {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+// The previous release writes the file for HTTPS last.
+func TestInvitationMayEndWithEmptyLines(t *testing.T) {
+	const body = "expires: 2999-01-01T00:00:00Z\nhttps: |+\n    a certificate\n\n\n"
+	v, err := Decode([]byte(header+checksum([]byte(body))+"\n"+body), time.Now())
+	if err != nil || v.HTTPS != "a certificate\n\n\n" {
+		t.Errorf("%+v, %v", v, err)
 	}
 }
