@@ -5,11 +5,13 @@ package yamlfile
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"sort"
@@ -17,35 +19,20 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"glimpse/registry/base/usertext"
 )
 
 // standardTags are the types that YAML itself defines.
 var standardTags = strings.Fields("!!str !!int !!float !!bool !!null !!binary !!timestamp !!merge !!map !!seq !!set !!omap !!pairs")
 
-// jsonEscape matches an escape sequence in a JSON text, or the two of a character beyond U+FFFF.
-var jsonEscape = regexp.MustCompile(`\\(?:u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}|.)`)
-
-// fromJSON replaces the escape sequences of a JSON text that the YAML package refuses. Lines keep their numbers.
-func fromJSON(text []byte) []byte {
-	return jsonEscape.ReplaceAllFunc(text, func(e []byte) []byte {
-		var s string
-		if len(e) == 2 && e[1] != '/' || json.Unmarshal([]byte(`"`+string(e)+`"`), &s) != nil {
-			return e
-		}
-		return []byte(s)
-	})
-}
-
-// Parse returns the content of a YAML or JSON file, or nil if the file is empty. If single keys are wrong, Parse returns both
+// Parse returns the content of a YAML file, or nil if the file is empty. If single keys are wrong, Parse returns both
 // the content and an error, so that the caller can report further mistakes with it.
 //
 // An empty value between braces gets the style yaml.FlowStyle. So a caller can recognize such a value even after it was
 // merged into another section.
 func Parse(text []byte) (*yaml.Node, error) {
-	text = bytes.TrimPrefix(text, []byte("\ufeff"))
-	if json.Valid(text) {
-		text = fromJSON(text)
-	}
+	text = usertext.Decode(text)
 	var doc yaml.Node
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	if err := d.Decode(&doc); errors.Is(err, io.EOF) {
@@ -75,13 +62,6 @@ func hasMoreContent(d *yaml.Decoder) bool {
 	}
 }
 
-// mistakes are frequent ones, by the beginning of a line. The errors of the YAML package don't name their causes.
-var mistakes = []struct{ beginning, text string }{
-	{"\t", "a tab is at the beginning. Use spaces"},
-	{"//", "comments begin with #, not with //"},
-	{"```", "this mark of a chat or web page does not belong to the file. Delete the line"},
-}
-
 // isUnknownAnchor recognizes the only error of the parser that quotes the file. That error has no line.
 func isUnknownAnchor(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "unknown anchor")
@@ -95,33 +75,12 @@ func lineOfUnknownAnchor(text []byte) int {
 	})
 }
 
-// explain adds the line and the remedy to an error of the YAML package. It does not quote the file, which may contain
-// passwords.
+// explain adds the line to an error of the YAML package. It does not quote the file, which may contain passwords.
 func explain(err error, text []byte) error {
 	//mutate:false cmd/glimpse/config.TestPasswordThatBreaksTheFileIsNotQuoted
 	if isUnknownAnchor(err) {
 		return fmt.Errorf("line %d: unknown anchor after *. Correct the name of the anchor, "+
 			"or write a value that begins with * in quotes", lineOfUnknownAnchor(text))
-	}
-	if start := bytes.TrimSpace(text); len(start) > 0 && start[0] == '{' {
-		if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(any))); ok {
-			return fmt.Errorf("line %d: not valid JSON: %w", 1+bytes.Count(text[:syntax.Offset], []byte("\n")), syntax)
-		}
-	}
-	number := 0
-	for line := range strings.Lines(string(text)) {
-		number++
-		for _, m := range mistakes {
-			if strings.HasPrefix(strings.TrimLeft(line, " "), m.beginning) {
-				return fmt.Errorf("line %d: %s (%w)", number, m.text, err)
-			}
-		}
-		if strings.Contains(line, "\u00a0") {
-			return fmt.Errorf("line %d: it contains a no-break space, as texts from web pages do. Replace it by a space (%w)", number, err)
-		}
-	}
-	if strings.Contains(err.Error(), "expected alphabetic or numeric character") { // in the name of an alias or an anchor
-		err = fmt.Errorf(`%w. Write a value that begins with * or & in quotes, as in "*.example.org"`, err)
 	}
 	if !strings.Contains(err.Error(), "line ") {
 		return fmt.Errorf("line 1: %w", err) // the package names only later lines
@@ -129,11 +88,39 @@ func explain(err error, text []byte) error {
 	return err
 }
 
+// IsJSON reports whether a file needs DecodeJSON. Parse reads most JSON too, but refuses an escaped slash and an
+// escaped character beyond U+FFFF.
+func IsJSON(path string) bool { return filepath.Ext(path) == ".json" }
+
+// DecodeJSON is json.Unmarshal for a file. Its errors do not quote the file, which may contain passwords.
+func DecodeJSON(text []byte, to any, options ...json.Options) error {
+	text = usertext.Decode(text)
+	err := json.Unmarshal(text, to, options...)
+	if err == nil {
+		return nil
+	}
+	syntax, ok := errors.AsType[*jsontext.SyntacticError](err)
+	if !ok {
+		return errors.New(`the file must have the form {"key": value}`)
+	}
+	line := 1 + bytes.Count(text[:syntax.ByteOffset], []byte("\n"))
+	if errors.Is(err, jsontext.ErrDuplicateName) {
+		return fmt.Errorf("line %d: the key is already set", line)
+	}
+	return fmt.Errorf("line %d: not valid JSON", line)
+}
+
 // ReadObject returns the keys and values of a file.
 func ReadObject(path string) (keys map[string]any, err error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
+	}
+	if IsJSON(path) {
+		if err := DecodeJSON(text, &keys); err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+		return keys, nil
 	}
 	content, err := Parse(text)
 	switch {

@@ -1,6 +1,8 @@
 package yamlfile
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -23,6 +25,7 @@ func TestUnclearFilesAreRefused(t *testing.T) {
 		"a: 1\n---\n[":                         "more than one YAML document",
 		"a: {b: 1, b: 2}":                      "line 1: a.b: the key is already set in line 1",
 		"a: 1\n'a': 2":                         "line 2: a: the key is already set in line 1",
+		"\xff\xfea\x00:\x00 \x00!\x00":         "line 1: a: YAML reads",
 		"a: [":                                 "yaml: ",
 	} {
 		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
@@ -31,15 +34,12 @@ func TestUnclearFilesAreRefused(t *testing.T) {
 	}
 }
 
-func TestCommonMistakesAreExplained(t *testing.T) {
+func TestSyntaxErrorHasItsLine(t *testing.T) {
 	for text, want := range map[string]string{
-		"a:\n\tb: 1":                   "line 2: a tab",
-		"// old\n{\"a\": 1}":           "line 1: comments",
-		"```yaml\na: 1\n```":           "line 1: this mark",
-		"a: 1\nb:\u00a02\nc: 3":        "line 2: it contains a no-break space",
-		"{\n\t\"a\": 1,\n\t\"b\" 2\n}": "line 3: not valid JSON",
-		"a:\n- *.example.org":          "in quotes",
-		"@a":                           "line 1: yaml: ",
+		"a:\n\tb: 1":          "line 2: ",
+		"a:\n- *.example.org": "line 2: ",
+		"a: 1\nb: *c":         "line 2: unknown anchor",
+		"@a":                  "line 1: yaml: ",
 	} {
 		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)
@@ -67,13 +67,27 @@ func TestBinaryValueIsItsText(t *testing.T) {
 }
 
 func TestJSONIsReadAsJSON(t *testing.T) {
-	n, err := Parse([]byte("\ufeff{\r\n\t\"a\\/b\": \"https:\\/\\/x \\\\/ \\u00e9 \\ud83d\\ude00 \\\"\"}"))
-	if err != nil {
+	path := filepath.Join(t.TempDir(), "a.json")
+	text := "\ufeff{\r\n\t\"a\\/b\": \"https:\\/\\/x \\\\/ \\u00e9 \\ud83d\\ude00 \\\"\"}"
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var got map[string]string
-	if err := n.Decode(&got); err != nil || got["a/b"] != `https://x \/ é 😀 "` {
+	if got, err := ReadObject(path); err != nil || got["a/b"] != `https://x \/ é 😀 "` {
 		t.Errorf("%q, %v", got, err)
+	}
+}
+
+func TestErrorOfJSONQuotesNothing(t *testing.T) {
+	for text, want := range map[string]string{
+		"":                                    "line 1: not valid JSON",
+		"{\n\"password\": hunter2}":           "line 2: not valid JSON",
+		"{\n\"password\": \"a\\hunter2\"}":    "line 2: not valid JSON",
+		"{\"hunter2\": 1,\n\n\"hunter2\": 2}": "line 3: the key is already set",
+		`"hunter2"`:                           `the file must have the form {"key": value}`,
+	} {
+		if err := DecodeJSON([]byte(text), new(map[string]any)); err == nil || err.Error() != want {
+			t.Errorf("%q: got %v, want %q", text, err, want)
+		}
 	}
 }
 
@@ -81,6 +95,7 @@ func FuzzParse(f *testing.F) {
 	f.Add(`{"a\/b": ["x", {"c": "\ud83d\ude00"}]}`)
 	f.Add("a: &x [1, *x]\nb: !!str 5\n---\n")
 	f.Fuzz(func(t *testing.T, text string) {
+		_ = DecodeJSON([]byte(text), new(any))
 		n, err := Parse([]byte(text))
 		if err != nil || n == nil {
 			return

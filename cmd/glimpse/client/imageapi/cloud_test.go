@@ -55,6 +55,22 @@ clouds:
 	}
 }
 
+// Python escapes all characters beyond ASCII. Other programs also escape slashes.
+func TestCloudsFileMayBeJSON(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "clouds.json")
+	t.Setenv("OS_CLIENT_CONFIG_FILE", file)
+	testkit.Must(t, os.WriteFile(file, []byte(`{"clouds": {"a": {"verify": false, "cacert": null, "regions": ["r"],
+		"auth": {"auth_url": "http:\/\/k", "username": "\u00e9", "password": "\ud83d\ude00\u0085",
+		"project_id": 12345678901234567890}}}}`), 0o600))
+	a, err := Login{Cloud: "a"}.findAccess()
+	testkit.Must(t, err)
+	got := a.describe()
+	if !strings.HasPrefix(got, "http://k é@default:😀\u0085 for 12345678901234567890@") ||
+		!strings.HasSuffix(got, " in r public, , insecure true") {
+		t.Error(got)
+	}
+}
+
 func TestVariablesMeanTheSameAsForOpenStack(t *testing.T) {
 	for name, value := range map[string]string{
 		"OS_AUTH_URL": "http://k", "OS_USERNAME": "u", "OS_PASSWORD": "p:#'", "OS_TENANT_NAME": "x", "OS_REGION_NAME": "r", "OS_ENDPOINT_TYPE": "internalURL", "OS_INSECURE": "true",

@@ -2,6 +2,8 @@ package imageapi
 
 import (
 	"cmp"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,9 +14,10 @@ import (
 	"strings"
 	"syscall"
 
-	"glimpse/registry/base/yamlfile"
-
 	"go.yaml.in/yaml/v3"
+
+	"glimpse/registry/base/usertext"
+	"glimpse/registry/base/yamlfile"
 )
 
 // asWritten returns the content of a file with the text of all values: YAML would read the password 0123 as a number.
@@ -41,6 +44,34 @@ func asWritten(n *yaml.Node, depth int) any {
 		return all
 	}
 	return n.Value
+}
+
+// jsonAsWritten is asWritten for JSON: a number keeps its digits.
+var jsonAsWritten = json.WithUnmarshalers(json.UnmarshalFromFunc(func(d *jsontext.Decoder, v *any) error {
+	if kind := d.PeekKind(); kind == '{' || kind == '[' {
+		return errors.ErrUnsupported // the library decodes it
+	}
+	token, err := d.ReadToken()
+	if *v = ""; err == nil && token.Kind() != 'n' {
+		*v = token.String()
+	}
+	return err
+}))
+
+// parseClouds returns the content of a file. The name of the file decides the format, as in openstacksdk.
+func parseClouds(file string, text []byte) (written any, err error) {
+	if yamlfile.IsJSON(file) {
+		err = yamlfile.DecodeJSON(text, &written, jsonAsWritten)
+		return written, err
+	}
+	content, err := yamlfile.Parse(text)
+	if err != nil {
+		return nil, fmt.Errorf("%w%s", err, hintForLine(usertext.Decode(text)))
+	}
+	if content == nil {
+		return nil, nil
+	}
+	return asWritten(content, 0), nil
 }
 
 func expandHome(path string) string {
@@ -88,14 +119,10 @@ func readClouds(name, section string) (clouds settings, file string, err error) 
 		if err != nil {
 			return nil, file, err
 		}
-		content, err := yamlfile.Parse(text)
+		written, err := parseClouds(file, text)
 		if err != nil {
-			return nil, file, fmt.Errorf("%s: %w%s", file, err, hintForLine(text))
+			return nil, file, fmt.Errorf("%s: %w", file, err)
 		}
-		if content == nil {
-			return nil, file, nil
-		}
-		written := asWritten(content, 0)
 		all, _ := written.(map[string]any)
 		if err := cmp.Or(checkSection("the file", written), checkSection(section, all[section])); err != nil {
 			return nil, file, fmt.Errorf("%s: %w", file, err)
