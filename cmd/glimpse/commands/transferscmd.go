@@ -126,7 +126,8 @@ func printTransfers(out io.Writer, all []activity.Transfer) {
 		}
 		t.AppendRow([]any{
 			localTime(x.Start), printable(x.Node), printable(describeKind(x)), printable(outcome), printable(cmp.Or(x.ImageName, x.Image)),
-			printable(x.Client), usertext.Bytes(x.Bytes), formatSeconds(x.Seconds), describeSources(x), describeWaits(x),
+			printable(x.Client), usertext.Bytes(x.Bytes), formatSeconds(x.Seconds),
+			describeSources(x), describeWaits(x),
 			printable(x.Project),
 		})
 	}

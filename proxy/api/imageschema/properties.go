@@ -158,7 +158,9 @@ func Default() map[string]any {
 		return map[string]any{"type": "string", "description": description}
 	}
 	image := func(description string) map[string]any {
-		return map[string]any{"type": []string{"null", "string"}, "pattern": image.IDPattern, "description": description}
+		return map[string]any{
+			"type": []string{"null", "string"}, "pattern": image.IDPattern, "description": description,
+		}
 	}
 	deletion := text("Whether the encryption key is deleted together with the image.")
 	deletion["enum"] = []string{"on_image_deletion", "do_not_delete"}

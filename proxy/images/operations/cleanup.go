@@ -230,7 +230,7 @@ func parseOwnUpload(st *origin.Store, at backends.Locator) (imageID, token strin
 // a URL, because the S3 URLs of Glance contain the secret key without escaping.
 func tokenKey(at backends.Locator) (imageID, token string, ok bool) {
 	for part := range strings.SplitSeq(at.Reveal(), "/") {
-		// Only the private keys of uploads have a token, and Glimpse writes them in lower case. Glance uses no such keys.
+		// Only the private keys of uploads have a token, and they are in lower case. Glance never uses such keys.
 		if id, token, _ := backends.ParseImageKey(part); token != "" && id == strings.ToLower(id) {
 			return id, token, true
 		}

@@ -35,7 +35,8 @@ var (
 // parse skips the lines that are no entries, as sha256sum does.
 func parse(list []byte) (all entries) {
 	section := ""
-	for _, line := range strings.FieldsFunc(string(usertext.Decode(list)), func(r rune) bool { return r == '\n' || r == '\r' }) {
+	isEnd := func(r rune) bool { return r == '\n' || r == '\r' }
+	for _, line := range strings.FieldsFunc(string(usertext.Decode(list)), isEnd) {
 		line, isEscaped := strings.CutPrefix(strings.TrimSpace(line), `\`)
 		var algorithm, name, digits string
 		if m := heading.FindStringSubmatch(line); m != nil {
