@@ -13,7 +13,6 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/commands/imagenames"
 	"glimpse/cmd/glimpse/commands/progress"
 	"glimpse/cmd/glimpse/config"

@@ -13,8 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
-
 	"glimpse/cmd/glimpse/ops/activity"
 	"glimpse/cmd/glimpse/ops/opsapi"
 	"glimpse/proxy/reports/history"

@@ -10,7 +10,6 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/dustin/go-humanize"
 	"github.com/jedib0t/go-pretty/v6/text"
 
 	"glimpse/cmd/glimpse/ops/diagnosis"
