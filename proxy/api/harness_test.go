@@ -136,16 +136,19 @@ func buildNode(t *testing.T, more []origin.Store, quotas quota.Config, change fu
 	testkit.Must(t, err)
 	source := origin.New(origin.Config{Registry: n.registry, Images: registry.WithHeldImages(n.registry, n.registry), Stores: stores, Secret: []byte("s"), Share: "verified", Geometry: smallGeometry})
 	limit := hashing.NewLimit(2)
-	n.hasher = hashing.New(hashing.Config{Registry: n.registry, Origin: source, Stores: stores, Cache: f, Limit: limit, Geometry: smallGeometry, HashAlgo: "sha512"})
+	n.hasher = hashing.New(hashing.Config{Registry: n.registry, Resolver: source.Resolver, Reader: source.Reader,
+		Stores: stores, Cache: f, Limit: limit, Geometry: smallGeometry, HashAlgo: "sha512"})
 	quotas.Registry = n.registry
 	svc, err := operations.New(operations.Config{
-		Quotas: quota.New(quotas), Registry: n.registry, Origin: source, Stores: stores, Cache: f, Hashing: n.hasher, HashLimit: limit, Geometry: smallGeometry, Limits: image.DefaultLimits(), HashAlgo: "sha512", RequireFormatMatch: true,
+		Quotas: quota.New(quotas), Registry: n.registry, Resolver: source.Resolver, Reader: source.Reader,
+		Stores: stores, Cache: f, Hashing: n.hasher, HashLimit: limit, Geometry: smallGeometry,
+		Limits: image.DefaultLimits(), HashAlgo: "sha512", RequireFormatMatch: true,
 	})
 	testkit.Must(t, err)
 	n.ops = svc
-	cache, err := cachestore.Open(t.Context(), cachestore.Config{Geometry: smallGeometry, Memory: 64 * smallGeometry.ChunkSize, ReadAhead: 4, FetchStreams: 2, Manifests: source, OnFetched: n.hasher.ChunkFetched})
+	cache, err := cachestore.Open(t.Context(), cachestore.Config{Geometry: smallGeometry, Memory: 64 * smallGeometry.ChunkSize, ReadAhead: 4, FetchStreams: 2, Manifests: source.Resolver, OnFetched: n.hasher.ChunkFetched})
 	testkit.Must(t, err)
-	n.origin.Source, n.cache = source, cache
+	n.origin.Source, n.cache = source.Reader, cache
 	n.newCaching(caching.Config{Registry: n.registry, Cache: cache})
 	f.Store, f.client = cache, cache.NewLevel("client", cache.NewLevel("zone", cache.NewLevel("home", n.origin)))
 	c := Config{

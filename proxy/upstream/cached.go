@@ -67,7 +67,9 @@ type RenamingCache interface {
 // Adopt lets a node with a database use the data that it has cached in front of the Glance of that
 // database. The data gets the keys that the images have in the database. Data that no longer belongs to an
 // image is dropped. If the database or the store does not answer, Adopt does nothing until the next start.
-func Adopt(ctx context.Context, cache RenamingCache, g chunk.Geometry, images origin.Images, source *origin.Source) (adopted int) {
+func Adopt(
+	ctx context.Context, cache RenamingCache, g chunk.Geometry, images origin.Images, source *origin.Resolver,
+) (adopted int) {
 	for _, o := range cache.Objects() {
 		part := o.Ref[strings.LastIndexByte(o.Ref, '/')+1:]
 		if part != dataPart && part != digestsPart && part != rangePart {
@@ -90,7 +92,9 @@ func Adopt(ctx context.Context, cache RenamingCache, g chunk.Geometry, images or
 }
 
 // findAdopted returns the object of an image in the database if it has the data of o, or else chunk.ErrChanged.
-func findAdopted(ctx context.Context, cache Cache, g chunk.Geometry, o chunk.Object, m image.Image, source *origin.Source) (to chunk.Object, err error) {
+func findAdopted(
+	ctx context.Context, cache Cache, g chunk.Geometry, o chunk.Object, m image.Image, source *origin.Resolver,
+) (to chunk.Object, err error) {
 	r := record{ID: m.ID, Updated: m.UpdatedAt.Format(time.RFC3339)}
 	if m.Size != nil {
 		r.Size = *m.Size
@@ -115,7 +119,9 @@ func findAdopted(ctx context.Context, cache Cache, g chunk.Geometry, o chunk.Obj
 	return found.Object, err
 }
 
-func compareManifest(ctx context.Context, cache Cache, g chunk.Geometry, o chunk.Object, key chunk.Key, source *origin.Source) error {
+func compareManifest(
+	ctx context.Context, cache Cache, g chunk.Geometry, o chunk.Object, key chunk.Key, source *origin.Resolver,
+) error {
 	count := g.ChunkCount(o.Size)
 	for i, have := range cache.Digests(o.Key, count) {
 		want, err := source.Segment(ctx, key, i, count)

@@ -38,7 +38,6 @@ type imageService struct {
 	disks    *registry.CachedDisks
 
 	imageStores *origin.Stores
-	origin      *origin.Source // reads them
 
 	hashLimit  *hashing.Limit
 	hasher     *hashing.Service
@@ -99,7 +98,7 @@ func (s *imageService) openStores(ctx context.Context) (err error) {
 		//mutate:replace TestNodeNoticesZoneThatLeaves HasNodes: s.hasNodes, =>
 		IsZoneRunning: s.cluster.isZoneRunning, HasNodes: s.hasNodes,
 	})
-	s.aside.store = s.origin.NewStoreProbe(s.db.NewestLocations)
+	s.aside.store = s.origin.Health.NewStoreProbe(s.db.NewestLocations)
 	return nil
 }
 
@@ -109,10 +108,11 @@ func (s *imageService) openCache(ctx context.Context) error {
 		ids = append(ids, st.ID)
 	}
 	err := s.Node.openCache(ctx, imageData{
-		//mutate:replace TestDamageThatAClientFindsIsRepairedAtOnce Manifests: s.origin, =>
-		StoreOf: s.origin.StoreOf, Source: s.origin, Peers: s, Manifests: s.origin, LocalStores: s.origin.Reach().LocalStores, CountedStores: ids,
-		ToLocalObject: s.toLocalObject, Pinned: s.pinnedCopies, Uploader: s.origin.Uploader, FindObject: s.origin.FindObject,
-		SpareStreams: s.origin.SpareStreams,
+		//mutate:replace TestDamageThatAClientFindsIsRepairedAtOnce Manifests: s.origin.Resolver, =>
+		Manifests: s.origin.Resolver, Source: s.origin.Reader, SpareStreams: s.origin.Reader.SpareStreams, Peers: s,
+		StoreOf: s.origin.Resolver.StoreOf, LocalStores: s.origin.Resolver.Reach().LocalStores, CountedStores: ids,
+		Uploader: s.origin.Resolver.Uploader, FindObject: s.origin.Resolver.FindObject,
+		ToLocalObject: s.toLocalObject, Pinned: s.pinnedCopies,
 		// These functions are called only after New has opened the other parts.
 		Report:     func(ctx context.Context, question []byte) ([]byte, error) { return s.caching.Answer(ctx, question) },
 		WasRemoved: func(o chunk.Object) bool { return s.caching.WasRemoved(o) },
@@ -126,15 +126,15 @@ func (s *imageService) openCache(ctx context.Context) error {
 	if s.cluster != nil {
 		s.cluster.server.HandleReadAhead(s.readAhead)
 	}
-	s.origin.SetLoadManifest(s.cache.LoadManifest)
-	s.origin.SetBuffers(s.cache)
+	s.origin.Resolver.SetLoadManifest(s.cache.LoadManifest)
+	s.origin.Reader.SetBuffers(s.cache)
 	if s.cluster != nil {
 		s.origin.SetPeers(s.cluster.router)
 	}
 	s.onClose(s.origin.Close)
 	// The node may have cached data before it got the database.
 	s.inBackground(func(ctx context.Context) {
-		if n := upstream.Adopt(ctx, s.reads, s.settings.Geometry, s.db, s.origin); n > 0 {
+		if n := upstream.Adopt(ctx, s.reads, s.settings.Geometry, s.db, s.origin.Resolver); n > 0 {
 			s.log.InfoContext(ctx, "images that were cached without the database stay in the cache", "images", n)
 		}
 	})
@@ -146,7 +146,8 @@ func (s *imageService) openOperations(ctx context.Context) error {
 	s.hashLimit = hashing.NewLimit(runtime.GOMAXPROCS(0))
 	s.storeAuditor.marked = make(chan struct{}, 1)
 	s.hasher = hashing.New(hashing.Config{
-		Registry: s.registry, Origin: s.origin, Stores: s.imageStores, Cache: s.reads, Limit: s.hashLimit, Geometry: g,
+		Registry: s.registry, Resolver: s.origin.Resolver, Reader: s.origin.Reader,
+		Stores: s.imageStores, Cache: s.reads, Limit: s.hashLimit, Geometry: g,
 		HashAlgo: c.API.HashingAlgorithm, Clustered: c.IsClustered(), Spool: spool.New(vfs.OS{}, filepath.Join(c.DataDir, "unsaved-hashes"), unsavedLimit), Log: s.log,
 		TellNodes: s.tellRejection, OnMark: s.storeAuditor.reportMark,
 	})
@@ -244,11 +245,12 @@ type allCaches struct {
 }
 
 func (s *imageService) addServices(context.Context) error {
-	s.reaper = &registry.Reaper{Uploads: s.registry, Deleter: s.operations, Log: s.log, Access: s.origin.Reach()}
+	s.reaper = &registry.Reaper{Uploads: s.registry, Deleter: s.operations, Log: s.log, Access: s.origin.Resolver.Reach()}
 	s.work.repeated = slices.Concat(
 		maintenanceServices(s.config, s.db, s.stores.ReaperPass(s.reaper), s.operations), s.auditServices(), hashingServices(s.config, s.hasher),
 		s.storeAuditor.services(s.Node, auditing.Config{
-			Registry: s.registry, Origin: s.origin, Stores: s.imageStores, Operations: s.operations, Hashing: s.hasher, HashLimit: s.hashLimit,
+			Registry: s.registry, Resolver: s.origin.Resolver, Reader: s.origin.Reader,
+			Stores: s.imageStores, Operations: s.operations, Hashing: s.hasher, HashLimit: s.hashLimit,
 			Cache: s.reads.client, Geometry: s.settings.Geometry, NodeID: s.id, Log: s.log,
 		}),
 		prunerServices(s.cache, s.caching.WaitForPins),
@@ -262,12 +264,12 @@ func (s *imageService) addServices(context.Context) error {
 // OpenRange answers another node.
 func (s *imageService) OpenRange(ctx context.Context, q cluster.Request, off, n int64) (chunk.Stream, error) {
 	if q.Owner == cluster.Reader {
-		return s.origin.OpenForPeer(ctx, q.Object, off, n)
+		return s.origin.Reader.OpenForPeer(ctx, q.Object, off, n)
 	}
 	if s.cluster.router.Declines(q) {
 		return nil, chunk.ErrUnresolved
 	}
-	q.Object = s.origin.ToLocalObject(ctx, q.Object)
+	q.Object = s.origin.Resolver.ToLocalObject(ctx, q.Object)
 	return s.cluster.router.Serve(ctx, q, off, n)
 }
 
@@ -276,13 +278,13 @@ func (s *imageService) readAhead(ctx context.Context, q cluster.Request, off, n 
 	if s.cluster.router.Declines(q) {
 		return chunk.Ahead{}, nil
 	}
-	q.Object = s.origin.ToLocalObject(ctx, q.Object)
+	q.Object = s.origin.Resolver.ToLocalObject(ctx, q.Object)
 	return s.cluster.router.ServeAhead(ctx, q, off, n)
 }
 
 // Stat answers another node.
 func (s *imageService) Stat(ctx context.Context, o chunk.Object) (chunk.Object, error) {
-	return s.origin.Stat(ctx, o)
+	return s.origin.Resolver.Stat(ctx, o)
 }
 
 // Drop forgets a record that another node has changed.
@@ -300,7 +302,7 @@ func (s *imageService) Drop(ctx context.Context, imageID string, uploaded bool) 
 
 // toLocalObject converts objects of other nodes. Those that the cache API has removed are no longer in use.
 func (s *imageService) toLocalObject(ctx context.Context, o chunk.Object) (chunk.Object, bool) {
-	return s.origin.ToLocalObject(ctx, o), !s.caching.WasRemoved(o) && s.origin.IsCurrent(ctx, o)
+	return s.origin.Resolver.ToLocalObject(ctx, o), !s.caching.WasRemoved(o) && s.origin.Resolver.IsCurrent(ctx, o)
 }
 
 // pinnedCopies returns the extents of pinned images of which this node keeps the second copy.

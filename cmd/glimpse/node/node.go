@@ -23,6 +23,7 @@ import (
 	"glimpse/proxy/api"
 	"glimpse/proxy/api/imageschema"
 	"glimpse/proxy/images/importing"
+	"glimpse/proxy/images/origin"
 	"glimpse/proxy/reports/hostreport"
 	"glimpse/proxy/sending/delivery"
 	"glimpse/proxy/services/keeping"
@@ -60,6 +61,7 @@ type Node struct {
 	wait       startWait
 	settings   storage.ClusterSettings
 	stores     *storage.Stores
+	origin     *origin.Parts // read the stores; nil: the node has no database
 	cache      *cachestore.Store
 	reads      clientCache // the same cache as clients see it
 	cacheSpace cacheSpace

@@ -22,7 +22,7 @@ func TestNodeNoticesZoneThatLeaves(t *testing.T) {
 	m, err = centre.db.Get(t.Context(), id)
 	testkit.Must(t, err)
 
-	source := centre.cluster.images.Source.(*origin.Source)
+	source := centre.origin.Resolver
 	expect := func(wantFirst string, wantDuty origin.Duty) {
 		t.Helper()
 		first := centre.stores.Index().NameOf(source.InReadOrder(m)[0])

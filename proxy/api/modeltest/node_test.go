@@ -79,7 +79,7 @@ type node struct {
 
 	leases *registry.RecordCache
 	writes registry.Registry
-	source *origin.Source
+	source *origin.Parts
 	ops    *operations.Service
 	hasher *hashing.Service
 	cache  *cachestore.Store
@@ -136,16 +136,18 @@ func (n *node) start() {
 		Registry: n.writes, Images: n.leases, Stores: stores, NodeID: "n1", Secret: []byte("secret"), Share: n.options.Share, Geometry: g,
 	})
 	limit := hashing.NewLimit(2)
-	n.hasher = hashing.New(hashing.Config{Registry: n.writes, Origin: n.source, Stores: stores, Cache: n, Limit: limit, Geometry: g, HashAlgo: "sha512", LeaseTime: 3 * time.Hour})
+	n.hasher = hashing.New(hashing.Config{Registry: n.writes, Resolver: n.source.Resolver, Reader: n.source.Reader,
+		Stores: stores, Cache: n, Limit: limit, Geometry: g, HashAlgo: "sha512", LeaseTime: 3 * time.Hour})
 	svc, err := operations.New(operations.Config{
-		Registry: n.writes, Origin: n.source, Stores: stores, Cache: n, Hashing: n.hasher, HashLimit: limit, Geometry: g, Limits: image.DefaultLimits(),
+		Registry: n.writes, Resolver: n.source.Resolver, Reader: n.source.Reader,
+		Stores: stores, Cache: n, Hashing: n.hasher, HashLimit: limit, Geometry: g, Limits: image.DefaultLimits(),
 		HashAlgo: "sha512", RequireFormatMatch: true, NodeID: "n1", LeaseRenew: time.Hour,
 	})
 	testkit.Must(n.t, err)
 	n.disk = faultfs.New(n.filesystem)
 	c := cachestore.Config{
 		Geometry: g, Memory: int64(n.options.Slabs) * n.options.Chunk, VerifyOnce: n.options.Once, ReadAhead: n.options.ReadAhead, FetchStreams: n.options.Streams,
-		Manifests: n.source, OnFetched: n.hasher.ChunkFetched,
+		Manifests: n.source.Resolver, OnFetched: n.hasher.ChunkFetched,
 	}
 	if n.options.Disk > 0 {
 		c.Disk = disk.Config{Path: "/cache", Size: n.options.Disk, FS: n.disk}
@@ -153,7 +155,7 @@ func (n *node) start() {
 	cache, err := cachestore.Open(context.Background(), c)
 	testkit.Must(n.t, err)
 	n.ops, n.cache = svc, cache
-	n.client = cache.NewLevel("client", cache.NewLevel("zone", cache.NewLevel("home", n.source)))
+	n.client = cache.NewLevel("client", cache.NewLevel("zone", cache.NewLevel("home", n.source.Reader)))
 	n.reaper = &registry.Reaper{Uploads: n.writes, Deleter: svc, Log: slog.New(slog.DiscardHandler)}
 }
 

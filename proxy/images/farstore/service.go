@@ -55,7 +55,7 @@ type Config struct {
 	IsMember func(ctx context.Context, node string) bool
 	Tasks    Tasks
 	// Origin returns the reader of this node's stores, which is opened after the Service.
-	Origin   func() *origin.Source
+	Reader   func() *origin.Reader
 	SendRate *pause.Rate // limits the data that other nodes read; may be nil
 }
 

@@ -54,9 +54,9 @@ func newSites(t *testing.T, db Registry, st origin.Store, local backends.Store) 
 	s := &sites{t: t, db: db, isMember: true}
 	st.ID, st.Zone = "far", "site"
 	source := origin.New(origin.Config{Geometry: chunk.Geometry{ChunkSize: 64}})
-	source.SetBuffers(origin.NewCommandMemory(64))
+	source.Reader.SetBuffers(origin.NewCommandMemory(64))
 	s.worker = New(Config{
-		Origin:   func() *origin.Source { return source },
+		Reader:   func() *origin.Reader { return source.Reader },
 		Registry: db, NodeID: "worker", Zone: "site", Tasks: s, IsMember: func(context.Context, string) bool { return s.isMember },
 	})
 	s.worker.Wrap(st)

@@ -139,7 +139,7 @@ func (c *call) open(
 	}
 	object := origin.Resolved{Store: &st, Locator: at, Object: chunk.Object{Validator: validator}}
 	body := pause.Pipe(ctx, func(ctx context.Context, w io.Writer) error {
-		_, err := c.cfg.Origin().ReadRange(ctx, object, q.Off, q.Size, w)
+		_, err := c.cfg.Reader().ReadRange(ctx, object, q.Off, q.Size, w)
 		return err
 	})
 	r := bufio.NewReader(body)

@@ -66,7 +66,7 @@ func (c *call) write(ctx context.Context, st origin.Store, q message) error {
 	defer func() { _ = out.Cancel() }() // if Cancel fails, the reaper removes the data
 	if parts, ok := out.(backends.PartWriter); ok {
 		parts.FitParts(c.cfg.SizeCap, c.cfg.SizeCap)
-		c.cfg.Origin().LendParts(&st, parts)
+		c.cfg.Reader().LendParts(&st, parts)
 	}
 	u := &upload{registry: c.cfg.Registry, Upload: up, out: out}
 	defer func() { st.Writes.Note(u.failed, size) }()

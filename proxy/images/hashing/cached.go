@@ -79,7 +79,7 @@ func (c *cachedImages) close(ctx context.Context) error {
 
 // ChunkFetched is called when a chunk has come into the cache. It does not block.
 func (s *Service) ChunkFetched(o chunk.Object, index int) {
-	if o.Size <= 0 || !s.cfg.Origin.LacksManifest(o.Key) {
+	if o.Size <= 0 || !s.cfg.Resolver.LacksManifest(o.Key) {
 		return
 	}
 	c := s.cached
@@ -199,7 +199,7 @@ func (c *cachedImages) loadRecord(ctx context.Context, j *sharedJob) (*job, erro
 	if work != nil {
 		return work, nil
 	}
-	m, l, err := c.s.cfg.Origin.FindLocation(ctx, j.object)
+	m, l, err := c.s.cfg.Resolver.FindLocation(ctx, j.object)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if j.job == nil && err != nil {

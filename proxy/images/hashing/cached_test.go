@@ -32,10 +32,10 @@ func TestCachedImageWithRightHashGetsManifest(t *testing.T) {
 				b := newBench(t, nil)
 				data := backendtest.MakeData(300)
 				m := b.foreign(data, func(m *image.Image) { change(m, data) })
-				d, err := b.source.FindCopies(t.Context(), m)
+				d, err := b.source.Resolver.FindCopies(t.Context(), m)
 				testkit.Must(t, err)
 				old := d.Object
-				if !b.source.IsCurrent(t.Context(), old) {
+				if !b.source.Resolver.IsCurrent(t.Context(), old) {
 					t.Error("the key is not current before the image was hashed")
 				}
 				b.addChunks(old, data, []int{3, 0, 1, 4, 2})
@@ -43,25 +43,25 @@ func TestCachedImageWithRightHashGetsManifest(t *testing.T) {
 				if s := b.Stats(); s.Matched != 1 || s.Mismatched != 0 {
 					t.Fatalf("%+v", s)
 				}
-				d, err = b.source.FindCopies(t.Context(), m)
+				d, err = b.source.Resolver.FindCopies(t.Context(), m)
 				testkit.Must(t, err)
 				if now := d.Object.Key; !now.IsContent() || b.cache.NewKey(old.Key) != now {
 					t.Errorf("the new key is %s, but the cache uses %s", now, b.cache.NewKey(old.Key))
 				}
-				seg, err := b.source.Segment(t.Context(), d.Object.Key, 0, geometry.ChunkCount(300))
+				seg, err := b.source.Resolver.Segment(t.Context(), d.Object.Key, 0, geometry.ChunkCount(300))
 				if err != nil || !seg.IsComplete() {
 					t.Errorf("%v %v", seg, err)
 				}
-				if b.source.IsCurrent(t.Context(), old) || !b.source.IsCurrent(t.Context(), d.Object) {
+				if b.source.Resolver.IsCurrent(t.Context(), old) || !b.source.Resolver.IsCurrent(t.Context(), d.Object) {
 					t.Error("the old key is still current, or the new one is not")
 				}
 				gone := old
 				gone.Ref = "00000000-0000-0000-0000-000000000000/1"
-				if b.source.IsCurrent(t.Context(), gone) {
+				if b.source.Resolver.IsCurrent(t.Context(), gone) {
 					t.Error("the key of a deleted image is current")
 				}
 				// A reader that began with the old key can continue.
-				if s, err := b.source.OpenRange(t.Context(), old, 0, 10); err != nil {
+				if s, err := b.source.Reader.OpenRange(t.Context(), old, 0, 10); err != nil {
 					t.Error(err)
 				} else {
 					s.Close()
@@ -76,17 +76,17 @@ func TestCachedImageWithWrongHashIsNotServed(t *testing.T) {
 		b := newBench(t, nil)
 		data := backendtest.MakeData(300)
 		m := b.foreign(data, func(m *image.Image) { m.HashAlgo, m.HashValue = new("sha512"), new(sha512Of([]byte("other"))) })
-		d, err := b.source.FindCopies(t.Context(), m)
+		d, err := b.source.Resolver.FindCopies(t.Context(), m)
 		testkit.Must(t, err)
 		b.addChunks(d.Object, data, []int{0, 1, 2, 3, 4})
 		synctest.Wait()
 		if s := b.Stats(); s.Matched != 0 || s.Mismatched != 1 || b.cache.Dropped() == 0 {
 			t.Errorf("%+v, %d dropped", s, b.cache.Dropped())
 		}
-		if _, err := b.source.FindCopies(t.Context(), m); image.KindOf(err) != image.Unavailable {
+		if _, err := b.source.Resolver.FindCopies(t.Context(), m); image.KindOf(err) != image.Unavailable {
 			t.Errorf("the image is still served: %v", err)
 		}
-		if b.source.IsCurrent(t.Context(), d.Object) {
+		if b.source.Resolver.IsCurrent(t.Context(), d.Object) {
 			t.Error("the key of the refused data is current")
 		}
 	})
@@ -97,7 +97,7 @@ func TestEvictedChunkDelaysHash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		data := backendtest.MakeData(300)
-		d, err := b.source.FindCopies(t.Context(), b.foreign(data, nil))
+		d, err := b.source.Resolver.FindCopies(t.Context(), b.foreign(data, nil))
 		testkit.Must(t, err)
 		b.addChunks(d.Object, data, []int{0, 1, 3, 4})
 		synctest.Wait()
@@ -117,7 +117,7 @@ func TestNumberOfCachedImagesIsBounded(t *testing.T) {
 		b := newBench(t, nil)
 		data := backendtest.MakeData(200)
 		for range 3 * maxCachedImages {
-			d, err := b.source.FindCopies(t.Context(), b.foreign(data, nil))
+			d, err := b.source.Resolver.FindCopies(t.Context(), b.foreign(data, nil))
 			testkit.Must(t, err)
 			b.addChunks(d.Object, data, []int{0})
 			synctest.Wait()
@@ -137,7 +137,7 @@ func TestNewImagesReplaceAbandonedOnes(t *testing.T) {
 		b := newBench(t, nil)
 		data := backendtest.MakeData(300)
 		newObject := func() chunk.Object {
-			d, err := b.source.FindCopies(t.Context(), b.foreign(data, nil))
+			d, err := b.source.Resolver.FindCopies(t.Context(), b.foreign(data, nil))
 			testkit.Must(t, err)
 			return d.Object
 		}
@@ -170,22 +170,22 @@ func TestDamagedManifestIsReplaced(t *testing.T) {
 		m := b.importing(data, "")
 		b.pass()
 		m = b.record(m.ID)
-		d, err := b.source.FindCopies(t.Context(), m)
+		d, err := b.source.Resolver.FindCopies(t.Context(), m)
 		testkit.Must(t, err)
 		count := geometry.ChunkCount(300)
-		good, err := b.source.Segment(t.Context(), d.Object.Key, 0, count)
+		good, err := b.source.Resolver.Segment(t.Context(), d.Object.Key, 0, count)
 		testkit.Must(t, err)
 		c, _, err := b.reg.VerifiedContent(t.Context(), m.Locations[0].ID)
 		testkit.Must(t, err)
 		bad := good.AppendChecksum()
 		bad[77] ^= 1
 		testkit.Must(t, b.reg.SaveContent(t.Context(), c, [][]byte{bad}))
-		if _, err := b.source.Segment(t.Context(), d.Object.Key, 0, count); !errors.Is(err, chunk.ErrCorrupt) {
+		if _, err := b.source.Resolver.Segment(t.Context(), d.Object.Key, 0, count); !errors.Is(err, chunk.ErrCorrupt) {
 			t.Fatal(err)
 		}
 		b.addChunks(d.Object, data, []int{0, 1, 2, 3, 4})
 		synctest.Wait()
-		again, err := b.source.Segment(t.Context(), d.Object.Key, 0, count)
+		again, err := b.source.Resolver.Segment(t.Context(), d.Object.Key, 0, count)
 		if err != nil || !bytes.Equal(again, good) {
 			t.Errorf("the new manifest differs: %v", err)
 		}

@@ -35,7 +35,7 @@ func (b *bench) unchecked(data, hashed []byte) *unchecked {
 
 func (u *unchecked) follow() Check {
 	u.t.Helper()
-	c, err := u.source.FindCopies(u.t.Context(), u.m)
+	c, err := u.source.Resolver.FindCopies(u.t.Context(), u.m)
 	if err != nil || !IsUnchecked(c) {
 		u.t.Fatalf("the image needs no check: %v", err)
 	}
@@ -119,7 +119,7 @@ func TestHashKeepsProgressAfterFailedRead(t *testing.T) {
 		if err := c.Wait(t.Context()); !errors.Is(err, chunk.ErrUnavailable) {
 			t.Errorf("without the store: %v", err)
 		}
-		u.cache.Source = u.source
+		u.cache.Source = u.source.Reader
 		u.read.Store(0)
 		if err := u.follow().Wait(t.Context()); err != nil || u.read.Load() != 300-2*geometry.ChunkSize {
 			t.Errorf("%d bytes were read: %v", u.read.Load(), err)
@@ -170,7 +170,7 @@ func TestSlowReaderOutlivesFailureOfAnotherOne(t *testing.T) {
 		if err := u.follow().Wait(t.Context()); !errors.Is(err, chunk.ErrUnavailable) {
 			t.Errorf("without the store: %v", err)
 		}
-		u.cache.Source = u.source
+		u.cache.Source = u.source.Reader
 		testkit.Must(t, slow.Wait(t.Context()))
 	})
 }

@@ -29,11 +29,11 @@ type bench struct {
 	t      *testing.T
 	reg    registry.Registry
 	store  *mem.Store
-	source *origin.Source
+	source *origin.Parts
 	cache  *origintest.Cache
 }
 
-// settings are the configurations of a Service, of its origin.Source and of the stores.
+// settings are the configurations of a Service, of its origin.Parts and of the stores.
 type settings struct {
 	Config
 	Registry     registry.Registry
@@ -62,8 +62,8 @@ func newBench(t *testing.T, change func(*settings)) *bench {
 		Registry: c.Registry, Images: c.Registry, Stores: c.Config.Stores, Near: c.Near, Clustered: c.Clustered, NodeID: c.NodeID,
 		Secret: []byte("secret"), Share: "verified", Geometry: geometry, HasNodes: c.HasNodes,
 	})
-	b.cache.Source = b.source
-	c.Config.Registry, c.Origin = c.Registry, b.source
+	b.cache.Source = b.source.Reader
+	c.Config.Registry, c.Resolver, c.Reader = c.Registry, b.source.Resolver, b.source.Reader
 	b.Service = New(c.Config)
 	t.Cleanup(func() {
 		if err := errors.Join(b.Close(context.Background()), b.source.Close(context.Background())); err != nil {
@@ -102,11 +102,11 @@ func (b *bench) importing(data []byte, claim string) image.Image {
 }
 
 func (b *bench) read(m image.Image) ([]byte, error) {
-	c, err := b.source.FindCopies(b.t.Context(), m)
+	c, err := b.source.Resolver.FindCopies(b.t.Context(), m)
 	if err != nil {
 		return nil, err
 	}
-	return origintest.ReadObject(b.t.Context(), b.source, c.Object, 0, -1)
+	return origintest.ReadObject(b.t.Context(), b.source.Reader, c.Object, 0, -1)
 }
 
 func md5Of(b []byte) string {

@@ -55,7 +55,7 @@ func (j *job) finish(ctx context.Context, s *Service, complete bool) error {
 		}
 		if r.Record.Importing { // no client has got this data
 			s.cfg.Cache.Drop(j.object.Key)
-			s.cfg.Origin.Forget(j.location.ID)
+			s.cfg.Resolver.Forget(j.location.ID)
 		} else {
 			// The mark cuts downloads, so all nodes must refuse their rest before. Afterwards, they must read the mark.
 			s.Reject(ctx, j.object)
@@ -70,7 +70,7 @@ func (j *job) finish(ctx context.Context, s *Service, complete bool) error {
 		return nil
 	}
 	s.matched.Add(1)
-	l, err := s.cfg.Origin.ResolveLocation(ctx, j.image, j.location)
+	l, err := s.cfg.Resolver.ResolveLocation(ctx, j.image, j.location)
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (s *Service) hashImage(ctx context.Context, imageID string) error {
 	if !needsHash(m) {
 		return nil
 	}
-	for _, l := range s.cfg.Origin.InReadOrder(m) {
+	for _, l := range s.cfg.Resolver.InReadOrder(m) {
 		// The previous location may have changed the record.
 		if m, err = s.cfg.Registry.Get(ctx, imageID); err != nil {
 			return err
@@ -119,13 +119,13 @@ func (s *Service) hashImage(ctx context.Context, imageID string) error {
 		if s.unsaved.contains(l.ID) {
 			return errUnsaved
 		}
-		before, err := s.cfg.Origin.ResolveLocation(ctx, m, l)
+		before, err := s.cfg.Resolver.ResolveLocation(ctx, m, l)
 		if err != nil {
 			return err
 		}
 		err = s.hashLocation(ctx, m, l, before)
 		if errors.Is(err, chunk.ErrChanged) { // checkChanged may have accepted the present object
-			if now, rerr := s.cfg.Origin.ResolveLocation(ctx, m, l); rerr == nil && now.Object.Key != before.Object.Key {
+			if now, rerr := s.cfg.Resolver.ResolveLocation(ctx, m, l); rerr == nil && now.Object.Key != before.Object.Key {
 				err = s.hashLocation(ctx, m, l, now)
 			}
 		}
@@ -168,9 +168,9 @@ func (s *Service) hashLocation(ctx context.Context, m image.Image, l image.Locat
 	}
 	//mutate:false TestCachedDataAloneActivatesNoImage
 	if m.Status == image.Importing { // it becomes active now, and all data may have come from the cache
-		info, err := s.cfg.Origin.StatObject(ctx, r)
+		info, err := s.cfg.Resolver.StatObject(ctx, r)
 		//mutate:false TestSickNodeLosesNoLocation
-		if err != nil && s.cfg.Origin.FailsOnlyHere(ctx, r, err) {
+		if err != nil && s.cfg.Reader.FailsOnlyHere(ctx, r, err) {
 			return errSickStore
 		}
 		if err != nil {
@@ -201,11 +201,11 @@ func (s *Service) giveUp(ctx context.Context, imageID string) error {
 
 // checkChanged implements origin.CheckChanged. Without a hash in the record, the data counts as new.
 func (s *Service) checkChanged(ctx context.Context, m image.Image, l image.Location) error {
-	a, err := s.cfg.Origin.ResolveForAudit(ctx, m, l)
+	a, err := s.cfg.Resolver.ResolveForAudit(ctx, m, l)
 	if err != nil {
 		return err
 	}
-	now, err := s.cfg.Origin.StatObject(ctx, a.Resolved)
+	now, err := s.cfg.Resolver.StatObject(ctx, a.Resolved)
 	if err != nil {
 		return err
 	}
@@ -225,9 +225,9 @@ func (s *Service) checkChanged(ctx context.Context, m image.Image, l image.Locat
 		if err != nil || !equal(current.HashValue, m.HashValue) {
 			return cmp.Or(err, origin.ErrBadData)
 		}
-		a.Object.Key = s.cfg.Origin.LocationKey(m, l, p.Size, p.Validator) // the former key can have the former data
+		a.Object.Key = s.cfg.Resolver.LocationKey(m, l, p.Size, p.Validator) // the former key can have the former data
 	} else if now.Validator == a.Pin.Validator {
-		again, err := s.cfg.Origin.StatObject(ctx, a.Resolved)
+		again, err := s.cfg.Resolver.StatObject(ctx, a.Resolved)
 		if err != nil || again.Validator == now.Validator || again.Size != now.Size {
 			return cmp.Or(err, chunk.ErrChanged) // another reason than the validator
 		}
@@ -237,7 +237,7 @@ func (s *Service) checkChanged(ctx context.Context, m image.Image, l image.Locat
 		return s.replacePin(ctx, p)
 	}
 	d := s.NewDigestsFor(m, a.Object)
-	if _, err := s.cfg.Origin.ReadAll(ctx, a.ProvenByHash(), d); err != nil {
+	if _, err := s.cfg.Reader.ReadAll(ctx, a.ProvenByHash(), d); err != nil {
 		return err
 	}
 	d.Finish()
@@ -256,7 +256,7 @@ func (s *Service) checkChanged(ctx context.Context, m image.Image, l image.Locat
 
 func (s *Service) replacePin(ctx context.Context, p registry.Pin) error {
 	err := s.cfg.Registry.ReplacePin(ctx, p)
-	s.cfg.Origin.Forget(p.LocationID)
+	s.cfg.Resolver.Forget(p.LocationID)
 	return err
 }
 

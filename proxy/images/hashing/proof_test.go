@@ -37,7 +37,7 @@ func TestCachedDataAloneActivatesNoImage(t *testing.T) {
 	data := backendtest.MakeData(300)
 	m := b.importing(data, sha512Of(data))
 	b.cache.Source = sourceFunc(func(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
-		s, err := b.source.OpenRange(ctx, o, off, n)
+		s, err := b.source.Reader.OpenRange(ctx, o, off, n)
 		return streamWithEnd{s, func() error { return b.store.Delete(ctx, backends.NewLocator("mem://m/"+m.ID)) }}, err
 	})
 	b.pass()
@@ -64,8 +64,8 @@ func TestKeyProvesDataWithoutItsManifest(t *testing.T) {
 	for _, rots := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			b := newBench(t, nil)
-			b.source.SetLoadManifest(func(ctx context.Context, o chunk.Object) error {
-				_, err := b.source.Segment(ctx, o.Key, 0, geometry.ChunkCount(o.Size))
+			b.source.Resolver.SetLoadManifest(func(ctx context.Context, o chunk.Object) error {
+				_, err := b.source.Resolver.Segment(ctx, o.Key, 0, geometry.ChunkCount(o.Size))
 				return err
 			})
 			data := backendtest.MakeData(300)
@@ -80,12 +80,12 @@ func TestKeyProvesDataWithoutItsManifest(t *testing.T) {
 			if rots {
 				b.store.Damage(m.ID, append([]byte{data[0] + 1}, data[1:]...))
 			}
-			if r, err := b.source.Resolve(t.Context(), m); err != nil || r.Object.Key.IsContent() {
+			if r, err := b.source.Resolver.Resolve(t.Context(), m); err != nil || r.Object.Key.IsContent() {
 				t.Fatalf("without its manifest, the data has the key %s: %v", r.Object.Key, err)
 			}
 			b.pass()
 			time.Sleep(time.Minute)
-			r, err := b.source.Resolve(t.Context(), b.record(m.ID))
+			r, err := b.source.Resolver.Resolve(t.Context(), b.record(m.ID))
 			if rots == (err == nil) || !rots && r.Object.Key != key {
 				t.Errorf("rots: %v; the data has the key %s: %v", rots, r.Object.Key, err)
 			}

@@ -156,7 +156,7 @@ func (s *Service) findDuty(ctx context.Context, imageID string) (strongest origi
 		return origin.OwnDuty, ignoreNotFound(err)
 	}
 	for _, l := range locations {
-		duty, err := s.cfg.Origin.DutyFor(ctx, l)
+		duty, err := s.cfg.Resolver.DutyFor(ctx, l)
 		if err != nil {
 			return origin.NoDuty, err
 		}

@@ -65,7 +65,7 @@ func (s *Service) apply(r rejection, isOwn bool) {
 	s.rejected.Add(origin.ImageID(o), time.Now())
 	s.cached.refuse(o.Key)
 	s.cfg.Cache.Drop(o.Key)
-	s.cfg.Origin.Forget(origin.LocationID(o))
+	s.cfg.Resolver.Forget(origin.LocationID(o))
 	if r.IsMarked && s.cfg.OnMark != nil {
 		s.cfg.OnMark(o, isOwn)
 	}

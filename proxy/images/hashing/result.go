@@ -76,11 +76,11 @@ func (s *Service) newResult(j *job, complete bool) result {
 	key := o.Key
 	//mutate:false TestKeyProvesDataWithoutItsManifest
 	if !hasHash(j.image) { // only the key of its upload proves the data, also after the loss of the manifest
-		key = s.cfg.Origin.HashedKey(o)
+		key = s.cfg.Resolver.HashedKey(o)
 	}
 	r := result{
 		ImageID: j.image.ID, Record: newComparedRecord(j.image), Matches: j.matchesRecord(key), Complete: complete,
-		LocationKey: s.cfg.Origin.LocationKey(j.image, j.location, o.Size, o.Validator), Node: o.OriginNode,
+		LocationKey: s.cfg.Resolver.LocationKey(j.image, j.location, o.Size, o.Validator), Node: o.OriginNode,
 		Content:   registry.VerifiedContent{LocationID: j.location.ID, Algo: s.cfg.HashAlgo, Hash: j.digests.Sum(s.cfg.HashAlgo), Size: o.Size},
 		Validator: o.Validator, Checksum: j.digests.Sum("md5"), Segments: j.digests.EncodeManifest(), Time: time.Now(),
 		KeepsTime: j.isAudit,
@@ -143,7 +143,7 @@ func (s *Service) isCurrent(r result, m image.Image) bool {
 		return false
 	}
 	return slices.ContainsFunc(m.Locations, func(l image.Location) bool {
-		return l.ID == r.Content.LocationID && s.cfg.Origin.LocationKey(m, l, r.Content.Size, r.Validator) == r.LocationKey
+		return l.ID == r.Content.LocationID && s.cfg.Resolver.LocationKey(m, l, r.Content.Size, r.Validator) == r.LocationKey
 	})
 }
 
@@ -169,7 +169,7 @@ func (s *Service) saveResult(ctx context.Context, r result) error {
 	if s.unsaved.count() == 0 { // else the results before it come first
 		refused, err := s.cfg.Registry.SaveHashes(ctx, []registry.HashedData{s.forRegistry(r)})
 		if err == nil {
-			s.cfg.Origin.ContentSaved(r.Content)
+			s.cfg.Resolver.ContentSaved(r.Content)
 			return refused[0]
 		}
 		if s.cfg.Spool == nil || image.KindOf(err) != image.Unavailable {
@@ -270,7 +270,7 @@ func (s *Service) keepUnsaved(r result) error {
 
 func (s *Service) useUnsaved(u unsavedResult) {
 	s.unsaved.add(u)
-	s.cfg.Origin.AddUnsaved(u.forOrigin())
+	s.cfg.Resolver.AddUnsaved(u.forOrigin())
 }
 
 // SaveUnsaved stores the results that the registry has missed, except outdated ones. One goroutine calls it.
@@ -304,7 +304,7 @@ func (s *Service) SaveUnsaved(ctx context.Context) (r registry.Report, err error
 			} else {
 				r.Done++
 			}
-			s.cfg.Origin.RemoveUnsaved(u.Content.LocationID)
+			s.cfg.Resolver.RemoveUnsaved(u.Content.LocationID)
 			if err := s.cfg.Spool.Remove(u.entry); err != nil {
 				s.cfg.Log.Warn("a stored hash can't be removed: it is stored again after the next start", "error", err)
 			}

@@ -41,7 +41,8 @@ type Registry interface {
 // Config configures a Service.
 type Config struct {
 	Registry  Registry
-	Origin    *origin.Source
+	Resolver  *origin.Resolver
+	Reader    *origin.Reader
 	Stores    *origin.Stores
 	Cache     Cache
 	Limit     *Limit
@@ -85,7 +86,7 @@ func New(c Config) *Service {
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	s := &Service{cfg: c, wake: make(chan struct{}, 1), loaded: make(chan struct{}, 1)}
 	s.rejected, _ = lru.New[string, time.Time](maxRejections) // fails only for a size of 0
-	c.Origin.SetCheckChanged(s.checkChanged)
+	c.Resolver.SetCheckChanged(s.checkChanged)
 	s.wake <- struct{}{} // images may wait since the last stop
 	s.loadUnsaved()
 	s.cached = newCachedImages(s)

@@ -99,7 +99,7 @@ func (o *outage) restart() *outage {
 func (o *outage) hash(m image.Image, data []byte) {
 	o.t.Helper()
 	away := o.reg.away.Swap(false) // a client began to read the image before the outage
-	d, err := o.source.FindCopies(o.t.Context(), m)
+	d, err := o.source.Resolver.FindCopies(o.t.Context(), m)
 	testkit.Must(o.t, err)
 	o.reg.away.Store(away)
 	o.addChunks(d.Object, data, []int{0, 1, 2, 3, 4})
@@ -120,9 +120,9 @@ func (o *outage) checkUpdate(done, dropped int) {
 // hasManifest reports whether this node knows the manifest of an image.
 func (o *outage) hasManifest(m image.Image, size int64) bool {
 	o.t.Helper()
-	d, err := o.source.FindCopies(o.t.Context(), m)
+	d, err := o.source.Resolver.FindCopies(o.t.Context(), m)
 	testkit.Must(o.t, err)
-	seg, err := o.source.Segment(o.t.Context(), d.Object.Key, 0, geometry.ChunkCount(size))
+	seg, err := o.source.Resolver.Segment(o.t.Context(), d.Object.Key, 0, geometry.ChunkCount(size))
 	return err == nil && seg != nil && seg.IsComplete() && d.Object.Key.IsContent()
 }
 
@@ -184,7 +184,7 @@ func TestUnsavedHashIsNotUsedForAnotherLocation(t *testing.T) {
 			m      image.Image
 			hashed bool
 		}{{m, true}, {other, false}} {
-			if r, err := o.source.ResolveUncached(t.Context(), c.m, c.m.Locations[0]); err != nil || r.Hashed != c.hashed {
+			if r, err := o.source.Resolver.ResolveUncached(t.Context(), c.m, c.m.Locations[0]); err != nil || r.Hashed != c.hashed {
 				t.Errorf("hashed: %v, want %v; %v", r.Hashed, c.hashed, err)
 			}
 		}
@@ -257,7 +257,7 @@ func TestDamagedDataIsNotServedDuringAndAfterOutage(t *testing.T) {
 			func() { o = o.restart() },
 		} {
 			step()
-			if _, err := o.source.FindCopies(t.Context(), m); !errors.Is(err, origin.ErrBadData) {
+			if _, err := o.source.Resolver.FindCopies(t.Context(), m); !errors.Is(err, origin.ErrBadData) {
 				t.Errorf("got %v", err)
 			}
 		}
@@ -271,7 +271,7 @@ func TestLateHashActivatesImageWithoutSecondRead(t *testing.T) {
 		data := backendtest.MakeData(300)
 		good, bad := o.importing(data, sha512Of(data)), o.importing(data, sha512Of([]byte("other data")))
 		for _, m := range []image.Image{good, bad} {
-			if _, err := o.source.ResolveLocation(t.Context(), m, m.Locations[0]); err != nil {
+			if _, err := o.source.Resolver.ResolveLocation(t.Context(), m, m.Locations[0]); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -315,7 +315,7 @@ func TestFullDiskLosesOnlyLateHash(t *testing.T) {
 		if st := o.UnsavedStats(); st.Count != 0 || st.Bytes != 0 || st.Lost != 1 || o.disk.FailedCalls() != 1 {
 			t.Errorf("%+v after %d faults", st, o.disk.FailedCalls())
 		}
-		if _, err := o.source.FindCopies(t.Context(), m); err != nil {
+		if _, err := o.source.Resolver.FindCopies(t.Context(), m); err != nil {
 			t.Errorf("the image is not served: %v", err)
 		}
 		o.reg.away.Store(false)

@@ -147,10 +147,12 @@ func (s *site) startWith(id string, reg registry.Registry, access func(backends.
 	testkit.Must(t, err)
 	near := func(zone string) bool { return id != s.remote && (zone == "" || zone == id) }
 	source := origin.New(origin.Config{Registry: reg, Images: reg, Stores: stores, Secret: []byte("s"), Share: "verified", Geometry: geometry, NodeID: id, Near: near})
-	cache, err := cachestore.Open(t.Context(), cachestore.Config{Geometry: geometry, Memory: 64 * geometry.ChunkSize, ReadAhead: 4, FetchStreams: 2, Manifests: source})
+	cache, err := cachestore.Open(t.Context(), cachestore.Config{Geometry: geometry, Memory: 64 * geometry.ChunkSize, ReadAhead: 4, FetchStreams: 2, Manifests: source.Resolver})
 	testkit.Must(t, err)
 	ops, err := operations.New(operations.Config{
-		Registry: reg, Origin: source, Stores: stores, Cache: clientCache{cache, cache.NewLevel("client", source)}, HashLimit: hashing.NewLimit(2), Geometry: geometry,
+		Registry: reg, Resolver: source.Resolver, Reader: source.Reader,
+		Stores: stores, Cache: clientCache{cache, cache.NewLevel("client", source.Reader)},
+		HashLimit: hashing.NewLimit(2), Geometry: geometry,
 		Limits: image.DefaultLimits(), HashAlgo: "sha512", RequireFormatMatch: true, Certificates: &s.signer, Quotas: s.quotas, NodeID: id,
 	})
 	testkit.Must(t, err)

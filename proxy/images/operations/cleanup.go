@@ -53,7 +53,7 @@ func (s *Service) SweepDue(ctx context.Context, idle time.Duration, requested bo
 		far, isFar := asFarStore(st)
 		switch {
 		case isFar:
-			duty, err := s.origin.DutyFor(ctx, image.LocationIn(st.ID, ""))
+			duty, err := s.resolver.DutyFor(ctx, image.LocationIn(st.ID, ""))
 			if err != nil || duty == origin.NoDuty { // the nodes of its zone sweep the store
 				return r, err
 			}

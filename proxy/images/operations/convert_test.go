@@ -70,7 +70,7 @@ func TestDownloadContinuesDuringConversion(t *testing.T) {
 	if _, err := b.Convert(t.Context(), m, nil); err != nil {
 		t.Fatal(err)
 	}
-	b.origin.Forget(m.Locations[0].ID) // as on another node
+	b.origin.Resolver.Forget(m.Locations[0].ID) // as on another node
 	body, err := download.Open(t.Context(), 0, download.Size)
 	testkit.Must(t, err)
 	var data bytes.Buffer
@@ -152,7 +152,7 @@ func TestCopyDuringConversionHasTheNewData(t *testing.T) {
 		t.Errorf("%d locations, %d objects", len(m.Locations), other.Len())
 	}
 	for _, l := range m.Locations {
-		if _, err := b.origin.ResolveLocation(t.Context(), m, l); err != nil {
+		if _, err := b.origin.Resolver.ResolveLocation(t.Context(), m, l); err != nil {
 			t.Errorf("%s: %v", l.URL.Reveal(), err)
 		}
 	}

@@ -172,12 +172,12 @@ func (a *attempt) writeObject(ctx context.Context, fill filler) (at backends.Loc
 		return at, err
 	}
 	if w, ok := a.out.(backends.PartWriter); ok {
-		release, err := a.s.origin.ReservePart(ctx, min(w.PartSize(), a.u.Announced))
+		release, err := a.s.reader.ReservePart(ctx, min(w.PartSize(), a.u.Announced))
 		if err != nil {
 			return at, err
 		}
 		defer release()
-		a.s.origin.LendParts(a.st, w)
+		a.s.reader.LendParts(a.st, w)
 	}
 	if err := fill(ctx, refusing{a}); err != nil {
 		return at, err
@@ -323,7 +323,7 @@ func (s *Service) storeAgain(
 		a.abandon(ctx)
 		return err
 	}
-	s.origin.Forget(l.ID)
+	s.resolver.Forget(l.ID)
 	return nil
 }
 
@@ -341,7 +341,7 @@ func (a *attempt) writeWith(
 	written := t.Resolved
 	written.Locator, written.Object.Validator = origin.Locator(a.u.Image.ID, image.Location{URL: image.Secret(at.Reveal())}), info.Validator
 	p := a.s.newProof(a.u.Image, written)
-	if _, err := a.s.origin.ReadAll(ctx, written, p); err != nil {
+	if _, err := a.s.reader.ReadAll(ctx, written, p); err != nil {
 		return at, "", err
 	}
 	v, err := p.conclude(ctx)

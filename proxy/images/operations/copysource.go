@@ -33,14 +33,14 @@ type copySource struct {
 
 // openCopySource returns an error if no data can be read now. The caller closes the result.
 func (s *Service) openCopySource(ctx context.Context, m image.Image, to *origin.Store) (*copySource, error) {
-	t, err := s.origin.Resolve(ctx, m)
+	t, err := s.resolver.Resolve(ctx, m)
 	if err != nil {
 		return nil, markInterruption(err)
 	}
 	c := &copySource{Resolved: t, s: s, m: m}
 	i := slices.IndexFunc(m.Locations, func(l image.Location) bool { return l.ID == t.LocationID })
-	near, err := s.origin.IsNear(ctx, m.Locations[i])
-	near = near && !s.origin.ReadsThroughOthers(t) && !s.cfg.CopyThroughCache
+	near, err := s.resolver.IsNear(ctx, m.Locations[i])
+	near = near && !s.reader.ReadsThroughOthers(t) && !s.cfg.CopyThroughCache
 	c.m.Status = image.Active // the data of an import is complete before its image is active
 	//mutate:replace proxy/images/importing.TestCopyBetweenZonesReadsThroughTheCache s.cfg.Cache == nil => true
 	if err != nil || s.cfg.Cache == nil || t.Object.Size == 0 || near && (t.Store.Zone != "" || to.Zone == "") {
@@ -52,7 +52,7 @@ func (s *Service) openCopySource(ctx context.Context, m image.Image, to *origin.
 
 // openAt opens the first location that the cache can read.
 func (c *copySource) openAt(ctx context.Context, off int64) (origin.Resolved, chunk.Body, error) {
-	copies, err := c.s.origin.FindCopies(ctx, c.m)
+	copies, err := c.s.resolver.FindCopies(ctx, c.m)
 	for err == nil {
 		var body chunk.Body
 		o := copies.Object.With(chunk.BackgroundPurpose(c.m.Properties))
@@ -84,10 +84,10 @@ func (c *copySource) writeTo(ctx context.Context, w io.Writer) error {
 
 // readStore continues through the cache if the store fails on this node, because other nodes then read it.
 func (c *copySource) readStore(ctx context.Context, out *copyOutput) error {
-	_, err := c.s.origin.Transfer(ctx, c.Resolved, out)
+	_, err := c.s.reader.Transfer(ctx, c.Resolved, out)
 	//mutate:true cmd/tests/systest.TestSickNodeFailsNoCopy
 	//mutate:replace TestCopyContinuesThroughCacheOnlyAfterFaultOfThisNode out.err != nil => false
-	if err == nil || out.err != nil || ctx.Err() != nil || c.s.cfg.Cache == nil || !c.s.origin.OthersMayRead(c.Resolved, err) {
+	if err == nil || out.err != nil || ctx.Err() != nil || c.s.cfg.Cache == nil || !c.s.reader.OthersMayRead(c.Resolved, err) {
 		return err
 	}
 	if rest := c.resume(ctx, out); rest == nil || out.err != nil {

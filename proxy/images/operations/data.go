@@ -27,7 +27,7 @@ type Data struct {
 // Data finds the data of an image. Stores in prefer come first, in this order, then stores with a
 // greater weight. The error is origin.ErrNoData only if the image never got data.
 func (s *Service) Data(ctx context.Context, m image.Image, prefer ...string) (Data, error) {
-	copies, err := s.origin.FindCopies(ctx, m, prefer...)
+	copies, err := s.resolver.FindCopies(ctx, m, prefer...)
 	if err != nil {
 		return Data{}, err
 	}
@@ -36,7 +36,7 @@ func (s *Service) Data(ctx context.Context, m image.Image, prefer ...string) (Da
 
 // BeforeConversion returns a converted image with its former file, or origin.ErrFormerFileGone.
 func (s *Service) BeforeConversion(ctx context.Context, m image.Image) (image.Image, error) {
-	return s.origin.BeforeConversion(ctx, m)
+	return s.resolver.BeforeConversion(ctx, m)
 }
 
 // Object returns the data as the cache knows it. It is the zero value for an empty image.
@@ -159,7 +159,7 @@ func (d Data) ChunkSize() int64 { return int64(d.s.cfg.Geometry.ChunkSize) }
 
 // Segment returns a part of the manifest. All its digests are known.
 func (d Data) Segment(ctx context.Context, i int) (chunk.Segment, error) {
-	s, err := d.s.origin.Segment(ctx, d.copies.Object.Key, i, d.s.cfg.Geometry.ChunkCount(d.Size))
+	s, err := d.s.resolver.Segment(ctx, d.copies.Object.Key, i, d.s.cfg.Geometry.ChunkCount(d.Size))
 	switch {
 	case errors.Is(err, chunk.ErrCorrupt):
 		return nil, err

@@ -83,7 +83,7 @@ func TestUnreadableLocationIsSkipped(t *testing.T) {
 				if name == "away before" && pinned {
 					return // a location with a known version is opened without a request for its size
 				}
-				p.origin.Forget(m.Locations[0].ID)
+				p.origin.Resolver.Forget(m.Locations[0].ID)
 				p.light.BytesRead = 0
 				if got, err := p.read(m); err != nil || !bytes.Equal(got, data) || p.light.BytesRead != 1000 {
 					t.Errorf("read %d bytes, %d from the light store, %v", len(got), p.light.BytesRead, err)
@@ -145,14 +145,14 @@ func TestDownloadContinuesAfterLocationIsDeleted(t *testing.T) {
 	c, _, err := p.reg.VerifiedContent(t.Context(), m.Locations[0].ID)
 	testkit.Must(t, err)
 	deleteHeavy()
-	p.origin.Forget(light.ID)
-	if s, err := p.origin.OpenRange(t.Context(), d.copies.Object, 0, -1); err == nil {
+	p.origin.Resolver.Forget(light.ID)
+	if s, err := p.origin.Reader.OpenRange(t.Context(), d.copies.Object, 0, -1); err == nil {
 		s.Close()
 		t.Error("data that was never hashed is returned for a content key")
 	}
 	c.LocationID = light.ID
 	testkit.Must(t, p.reg.SaveContent(t.Context(), c, nil))
-	p.origin.Forget(light.ID)
+	p.origin.Resolver.Forget(light.ID)
 	b, err := d.Open(t.Context(), 0, 1000)
 	testkit.Must(t, err)
 	var out bytes.Buffer
@@ -247,7 +247,7 @@ func TestShareSettingSelectsCommonKeys(t *testing.T) {
 				testkit.Must(t, err)
 				d, err := b.Data(t.Context(), m)
 				testkit.Must(t, err)
-				if seg, err := b.origin.Segment(t.Context(), d.copies.Object.Key, 0, 1); err != nil || seg == nil {
+				if seg, err := b.origin.Resolver.Segment(t.Context(), d.copies.Object.Key, 0, 1); err != nil || seg == nil {
 					t.Errorf("no manifest under %s: %v", d.copies.Object.Key, err)
 				}
 				return d.copies.Object.Key

@@ -64,7 +64,7 @@ func (s *Service) adoptData(ctx context.Context, m image.Image, locations ...ima
 		}
 		near, err := s.canRemove(ctx, l)
 		if err == nil && near {
-			err = s.cfg.Registry.AdoptObject(ctx, m.ID, s.stores.Of(l).ID, s.origin.Holder(ctx, m.ID, l), l.URL)
+			err = s.cfg.Registry.AdoptObject(ctx, m.ID, s.stores.Of(l).ID, s.resolver.Holder(ctx, m.ID, l), l.URL)
 		}
 		if err != nil {
 			return err
@@ -126,7 +126,7 @@ func (s *Service) leaveToReaper(ctx context.Context, m image.Image, l image.Loca
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
 	defer cancel()
-	if _, err := release(ctx, m.ID, st.ID, s.origin.Holder(ctx, m.ID, l), l.URL); err != nil {
+	if _, err := release(ctx, m.ID, st.ID, s.resolver.Holder(ctx, m.ID, l), l.URL); err != nil {
 		log.Error("the data of a deleted location stays in its store, because it could not be recorded for the reaper", "store", st.ID, "registry_error", err)
 		return
 	}
@@ -135,10 +135,10 @@ func (s *Service) leaveToReaper(ctx context.Context, m image.Image, l image.Loca
 
 // deleteData removes the data of a location that has left its record, unless another image uses it.
 func (s *Service) deleteData(ctx context.Context, m image.Image, l image.Location) error {
-	if t, err := s.origin.ResolveLocation(ctx, m, l); err == nil && !t.Object.Key.IsContent() && s.cfg.Cache != nil {
+	if t, err := s.resolver.ResolveLocation(ctx, m, l); err == nil && !t.Object.Key.IsContent() && s.cfg.Cache != nil {
 		s.cfg.Cache.Drop(t.Object.Key) // Images with equal content share these chunks, so they are only evicted.
 	}
-	s.origin.Forget(l.ID)
+	s.resolver.Forget(l.ID)
 	st := s.stores.Of(l)
 	if st != nil && st.Backend.Caps().ReadOnly {
 		return nil
@@ -152,7 +152,7 @@ func (s *Service) deleteData(ctx context.Context, m image.Image, l image.Locatio
 		ours = near
 	}
 	if ours && isOwnObject(st, m, l) {
-		up, err := s.cfg.Registry.ReleaseObject(ctx, m.ID, st.ID, s.origin.Holder(ctx, m.ID, l), l.URL)
+		up, err := s.cfg.Registry.ReleaseObject(ctx, m.ID, st.ID, s.resolver.Holder(ctx, m.ID, l), l.URL)
 		if err == nil {
 			err = s.dispose(ctx, up)
 		}
@@ -171,7 +171,7 @@ func (s *Service) deleteData(ctx context.Context, m image.Image, l image.Locatio
 		}
 	}
 	// As in Glance, the object that a user's location names belongs to the image.
-	up, err := s.cfg.Registry.ReleaseForeign(ctx, m.ID, st.ID, s.origin.Holder(ctx, m.ID, l), l.URL)
+	up, err := s.cfg.Registry.ReleaseForeign(ctx, m.ID, st.ID, s.resolver.Holder(ctx, m.ID, l), l.URL)
 	if err == nil {
 		err = s.dispose(ctx, up)
 	}
@@ -327,7 +327,7 @@ func (s *Service) DeleteFromStore(ctx context.Context, m image.Image, store stri
 	if err != nil {
 		return err
 	}
-	remaining, err := s.origin.FindOtherCopy(ctx, m, l)
+	remaining, err := s.resolver.FindOtherCopy(ctx, m, l)
 	if err != nil {
 		return err
 	}

@@ -40,7 +40,7 @@ func (s *Service) canRemove(ctx context.Context, l image.Location) (bool, error)
 	if _, ok := asFarStore(s.stores.Of(l)); ok {
 		return true, nil
 	}
-	return s.origin.IsNear(ctx, l)
+	return s.resolver.IsNear(ctx, l)
 }
 
 // dispose deletes the object of an ended upload if the registry permits it.
@@ -52,13 +52,13 @@ func (s *Service) dispose(ctx context.Context, up registry.Upload) error {
 	if far, ok := asFarStore(s.stores.ByID(up.Store)); ok {
 		return far.Dispose(ctx, up)
 	}
-	_, err = registry.Disposer{Uploads: s.cfg.Registry, Deleter: s, Access: s.origin.Reach()}.Dispose(ctx, up)
+	_, err = registry.Disposer{Uploads: s.cfg.Registry, Deleter: s, Access: s.resolver.Reach()}.Dispose(ctx, up)
 	return err
 }
 
 // DisposeHere deletes the object of an ended upload with the configuration of this node, if the registry permits it.
 func (s *Service) DisposeHere(ctx context.Context, up registry.Upload) error {
-	access := s.origin.Reach()
+	access := s.resolver.Reach()
 	access.Stores = []string{up.Store}
 	ctx = registry.WithBulkDeletion(ctx) // the other node may be a scrubber
 	_, err := registry.Disposer{Uploads: s.cfg.Registry, Deleter: s, Access: access}.Dispose(ctx, up)

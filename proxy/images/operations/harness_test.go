@@ -32,13 +32,14 @@ var geometry = chunk.Geometry{ChunkSize: 64, ChunksPerExtent: 2}
 // bench is a service with a registry on SQLite, and with a store and a cache in memory.
 type bench struct {
 	*Service
-	t     *testing.T
-	reg   *faulty
-	store *mem.Store
-	cache *fakeCache
+	t      *testing.T
+	reg    *faulty
+	store  *mem.Store
+	cache  *fakeCache
+	origin *origin.Parts
 }
 
-// settings are the configurations of a Service, of its origin.Source and of the stores.
+// settings are the configurations of a Service, of its origin.Parts and of the stores.
 type settings struct {
 	Config
 	Registry     registry.Registry // for all parts
@@ -71,21 +72,22 @@ func newBench(t *testing.T, change func(*settings)) *bench {
 	if c.Config.Stores, err = origin.NewStores(c.Stores, c.DefaultStore, c.SingleStore); err != nil {
 		t.Fatal(err)
 	}
-	c.Origin = origin.New(origin.Config{
+	b.origin = origin.New(origin.Config{
 		Registry: c.Registry, Images: c.Images, Stores: c.Config.Stores, Near: c.Near, Clustered: c.Clustered, NodeID: c.NodeID,
 		Secret: []byte("secret"), Share: c.Share, Geometry: geometry, Log: c.Log,
 	})
-	b.cache.Source = c.Origin
+	c.Resolver, c.Reader, b.cache.Source = b.origin.Resolver, b.origin.Reader, b.origin.Reader
 	c.HashLimit = hashing.NewLimit(1)
 	c.Hashing = hashing.New(hashing.Config{
-		Registry: c.Registry, Origin: c.Origin, Stores: c.Config.Stores, Cache: b.cache, Limit: c.HashLimit, Geometry: geometry,
+		Registry: c.Registry, Resolver: c.Resolver, Reader: c.Reader,
+		Stores: c.Config.Stores, Cache: b.cache, Limit: c.HashLimit, Geometry: geometry,
 		HashAlgo: c.HashAlgo, Clustered: c.Clustered, LeaseTime: 3 * c.LeaseRenew, Log: c.Log,
 	})
 	if b.Service, err = New(c.Config); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := errors.Join(c.Hashing.Close(context.Background()), c.Origin.Close(context.Background())); err != nil {
+		if err := errors.Join(c.Hashing.Close(context.Background()), b.origin.Close(context.Background())); err != nil {
 			t.Error(err)
 		}
 	})

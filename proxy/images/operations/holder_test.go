@@ -45,7 +45,7 @@ func (b *bench) filled(data []byte) image.Image {
 // reap runs the reaper of a node once.
 func (b *bench) reap() registry.Report {
 	b.t.Helper()
-	r := registry.Reaper{Uploads: b.reg, Deleter: b.Service, Access: b.origin.Reach(), Log: slog.New(slog.DiscardHandler)}
+	r := registry.Reaper{Uploads: b.reg, Deleter: b.Service, Access: b.origin.Resolver.Reach(), Log: slog.New(slog.DiscardHandler)}
 	rep, err := r.RunOnce(b.t.Context())
 	testkit.Must(b.t, err)
 	return rep
@@ -55,15 +55,15 @@ func TestOnlyNodeWithFolderReadsFile(t *testing.T) {
 	n1, n2 := folders(t)
 	m := n1.filled(backendtest.MakeData(1000))
 	for _, b := range []*bench{n1, n2} {
-		tg, err := b.origin.ResolveLocation(t.Context(), m, m.Locations[0])
+		tg, err := b.origin.Resolver.ResolveLocation(t.Context(), m, m.Locations[0])
 		if err != nil || tg.Object.OriginNode != "n1" || tg.Object.MemoryOnly != (b == n1) {
 			t.Errorf("%+v %v", tg.Object, err)
 		}
-		o := b.origin.ToLocalObject(t.Context(), chunk.Object{Ref: tg.Object.Ref})
+		o := b.origin.Resolver.ToLocalObject(t.Context(), chunk.Object{Ref: tg.Object.Ref})
 		if o.OriginNode != "n1" || o.MemoryOnly != (b == n1) {
 			t.Errorf("%+v", o)
 		}
-		st, err := b.origin.OpenRange(t.Context(), tg.Object, 0, 10)
+		st, err := b.origin.Reader.OpenRange(t.Context(), tg.Object, 0, 10)
 		if b == n1 {
 			testkit.Must(t, err)
 			if err := st.Close(); err != nil {
@@ -72,7 +72,7 @@ func TestOnlyNodeWithFolderReadsFile(t *testing.T) {
 		} else if !errors.Is(err, chunk.ErrUnresolved) || errors.Is(err, backends.ErrNotFound) {
 			t.Errorf("read from the other node: %v", err)
 		}
-		other, err := b.origin.IsOnOtherNode(t.Context(), m.Locations[0])
+		other, err := b.origin.Resolver.IsOnOtherNode(t.Context(), m.Locations[0])
 		if err != nil || other != (b == n2) {
 			t.Errorf("IsOnOtherNode returned %v, %v", other, err)
 		}

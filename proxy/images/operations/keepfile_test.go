@@ -245,7 +245,7 @@ func TestFormerFileIsReadableUntilItIsDeleted(t *testing.T) {
 	if got, want := m.UploadedFile(), describeFile(before, int64(len(file)), ""); got != want || got.Checksum != md5Of(file) {
 		t.Errorf("got %+v", got)
 	}
-	b.origin.Forget(before.Locations[0].ID)
+	b.origin.Resolver.Forget(before.Locations[0].ID)
 	former, err := b.BeforeConversion(t.Context(), m)
 	testkit.Must(t, err)
 	if got, err := b.read(former); err != nil || !bytes.Equal(got, file) || etag(former) != etag(before) {

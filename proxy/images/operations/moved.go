@@ -60,7 +60,7 @@ func (p *verifier) saveFirstHash(ctx context.Context, imageID string) (saved boo
 	if err != nil || refused[0] != nil {
 		return false, err
 	}
-	s.origin.ContentSaved(c)
+	s.resolver.ContentSaved(c)
 	return true, nil
 }
 
@@ -70,13 +70,13 @@ func (s *Service) PrepareDownloads(ctx context.Context, m image.Image, from, to 
 	if _, hashed, err := s.cfg.Registry.VerifiedContent(ctx, to.ID); hashed || err != nil {
 		return err
 	}
-	t, err := s.origin.ResolveUncached(ctx, m, from)
+	t, err := s.resolver.ResolveUncached(ctx, m, from)
 	if err != nil {
 		return err
 	}
 	p := s.newProofWithHash(m, t)
 	if t.NeedsFirstHash() {
-		if _, err := s.origin.ReadAll(ctx, t, p); err != nil {
+		if _, err := s.reader.ReadAll(ctx, t, p); err != nil {
 			return err
 		}
 		//mutate:false TestDownloadContinuesOnlyWithProvenData

@@ -156,7 +156,7 @@ func TestDownloadContinuesOnlyWithProvenData(t *testing.T) {
 			testkit.Must(t, err)
 			pin := registry.Pin{LocationID: d.m.Locations[0].ID, Size: info.Size, Validator: info.Validator}
 			testkit.Must(t, d.reg.ReplacePin(t.Context(), pin))
-			d.origin.Forget(pin.LocationID)
+			d.origin.Resolver.Forget(pin.LocationID)
 			d.copy()
 			return d
 		},

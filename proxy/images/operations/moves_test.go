@@ -150,7 +150,7 @@ func (c *movingCloud) work(what, imageID, store string) error {
 }
 
 func (c *movingCloud) repair(m image.Image, l image.Location) error {
-	target, err := c.origin.ResolveForAudit(c.t.Context(), m, l)
+	target, err := c.origin.Resolver.ResolveForAudit(c.t.Context(), m, l)
 	if err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func (c *movingCloud) repair(m image.Image, l image.Location) error {
 func (c *movingCloud) check() (unused int, err error) {
 	checker := consistency.Checker{
 		Registry: c.db, Stores: c.stores, NodeID: "n1", DeleteUnused: true,
-		IsElsewhere: c.origin.IsOnOtherNode, MayDelete: c.twins.MayDelete,
+		IsElsewhere: c.origin.Resolver.IsOnOtherNode, MayDelete: c.twins.MayDelete,
 		Found:             func(p consistency.Problem) { unused += strings.Count(p.What, "no image uses") },
 		CountUnusedCached: func(context.Context, time.Duration) (int, error) { return 0, nil },
 		CheckName:         func(context.Context, string, string) (none consistency.NameProblem, _ error) { return none, nil },
@@ -176,7 +176,7 @@ func (c *movingCloud) check() (unused int, err error) {
 func (c *movingCloud) passDays() error {
 	_, err := c.Scrub(c.t.Context(), -time.Hour)
 	testkit.Must(c.t, err)
-	reaper := registry.Reaper{Uploads: c.db, Deleter: c, Access: c.origin.Reach(), Log: slog.New(slog.DiscardHandler)}
+	reaper := registry.Reaper{Uploads: c.db, Deleter: c, Access: c.origin.Resolver.Reach(), Log: slog.New(slog.DiscardHandler)}
 	c.db.ExpireUploadLeases()
 	_, _ = reaper.RunOnce(c.t.Context()) // the second run repeats what has failed
 	c.db.PassDays()

@@ -70,7 +70,7 @@ func (s *Service) FindNameWarning(ctx context.Context, imageID, store string) (N
 // A restore of the database can leave such a file. The pin shows whether both nodes have mounted one folder instead.
 func (s *Service) checkOwnFolder(ctx context.Context, m image.Image, store string, r NameReport) (NameReport, error) {
 	for _, l := range s.stores.In(m, store) {
-		elsewhere, err := s.origin.IsOnOtherNode(ctx, l)
+		elsewhere, err := s.resolver.IsOnOtherNode(ctx, l)
 		if err != nil {
 			return r, err
 		}
@@ -117,7 +117,7 @@ func (s *Service) findNames(ctx context.Context, m image.Image, store string) (r
 		if !s.IsReplaceable(m, l) {
 			continue
 		}
-		elsewhere, err := s.origin.IsOnOtherNode(ctx, l)
+		elsewhere, err := s.resolver.IsOnOtherNode(ctx, l)
 		switch {
 		case err != nil:
 			return random, named, err
@@ -314,6 +314,6 @@ func (s *Service) dropLost(ctx context.Context, m image.Image, r NameReport) err
 	if !v.Good() {
 		return image.Wrap(image.Unavailable, origin.ErrBadData, "The image's data is damaged or missing: it is not renamed.")
 	}
-	defer s.origin.Forget(r.lost.ID)
+	defer s.resolver.Forget(r.lost.ID)
 	return s.cfg.Registry.DropLostLocation(ctx, m.ID, r.lost, r.source)
 }

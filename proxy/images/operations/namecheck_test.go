@@ -26,7 +26,7 @@ func (b *bench) current(id string) image.Image {
 func (b *bench) storeAgain(replace bool) image.Image {
 	b.t.Helper()
 	m := b.fill(b.queued(nil), "data", true)
-	t, err := b.origin.ResolveForAudit(b.t.Context(), m, m.Locations[0])
+	t, err := b.origin.Resolver.ResolveForAudit(b.t.Context(), m, m.Locations[0])
 	testkit.Must(b.t, err)
 	testkit.Must(b.t, b.StoreAgain(b.t.Context(), m, m.Locations[0], t, replace, func(_ context.Context, w io.Writer) error {
 		_, err := io.WriteString(w, "data")

@@ -128,13 +128,13 @@ func (s *Service) NeedsRename(m image.Image, l image.Location) bool {
 // So running downloads, clones, backups of the database and nodes of earlier versions still find the old object. The error
 // is registry.ErrNameInUse if the name is not free.
 func (s *Service) Rename(ctx context.Context, m image.Image, l image.Location, progress func(bytes int)) error {
-	t, err := s.origin.ResolveForAudit(ctx, m, l)
+	t, err := s.resolver.ResolveForAudit(ctx, m, l)
 	if err != nil {
 		return origin.UserError(err)
 	}
 	return s.storeAgain(ctx, m, l, t, replacement{removesOld: true, naming: publicOnly}, func(ctx context.Context, w io.Writer) error {
 		p := s.newProof(m, t.Resolved)
-		if _, err := s.origin.ReadAll(ctx, t.Resolved, io.MultiWriter(p, w, progressWriter(progress))); err != nil {
+		if _, err := s.reader.ReadAll(ctx, t.Resolved, io.MultiWriter(p, w, progressWriter(progress))); err != nil {
 			return err
 		}
 		return p.requireGood(ctx)

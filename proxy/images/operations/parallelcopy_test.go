@@ -30,7 +30,7 @@ func newLateBench(t *testing.T, partChunks int64) *lateBench {
 		b.from.Store, c.Stores[0].Backend, c.LeaseRenew = c.Stores[0].Backend, &b.from, 20*time.Second
 		c.Stores = append(c.Stores, origin.Store{ID: "second", Type: "mem", Backend: b.to})
 	})
-	b.origin.SetBuffers(origin.NewCommandMemory(geometry.ChunkSize))
+	b.origin.Reader.SetBuffers(origin.NewCommandMemory(geometry.ChunkSize))
 	return b
 }
 

@@ -260,7 +260,7 @@ func (s *Service) checkDiskSize(size, limit int64) error {
 // openStored opens the data of an image in one of its stores. It also returns the hash of the data, as algorithm:hex. The
 // data is correct, or reads of it fail.
 func (s *Service) openStored(ctx context.Context, m image.Image) (file *storedFile, hash string, err error) {
-	t, err := s.origin.Resolve(ctx, m)
+	t, err := s.resolver.Resolve(ctx, m)
 	if err != nil {
 		return nil, "", origin.UserError(err)
 	}
@@ -272,7 +272,7 @@ func (s *Service) openStored(ctx context.Context, m image.Image) (file *storedFi
 		return s.openUnhashed(ctx, m, t, file)
 	}
 	return file.setStored(t, func(ctx context.Context, i int) (chunk.Segment, error) {
-		return s.origin.Segment(ctx, t.Object.Key, i, s.cfg.Geometry.ChunkCount(t.Object.Size))
+		return s.resolver.Segment(ctx, t.Object.Key, i, s.cfg.Geometry.ChunkCount(t.Object.Size))
 	}), t.ImageHash, nil
 }
 

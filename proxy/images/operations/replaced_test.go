@@ -88,7 +88,7 @@ func TestCorrectedHashMakesImageReadableAgain(t *testing.T) {
 	for _, hashed := range [][]byte{data[1:], data} {
 		m, err := b.reg.Update(t.Context(), m.ID, func(m *image.Image) error { withHash(hashed)(m); return nil })
 		testkit.Must(t, err)
-		b.origin.Forget(m.Locations[0].ID)
+		b.origin.Resolver.Forget(m.Locations[0].ID)
 		if _, err := b.read(m); (err == nil) != bytes.Equal(hashed, data) {
 			t.Errorf("with the hash of %d bytes: %v", len(hashed), err)
 		}

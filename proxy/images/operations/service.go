@@ -54,7 +54,8 @@ type Registry interface {
 // Config configures a Service. Commands that only copy, check or clean up need neither Cache nor Hashing.
 type Config struct {
 	Registry  Registry
-	Origin    *origin.Source
+	Resolver  *origin.Resolver
+	Reader    *origin.Reader
 	Stores    *origin.Stores
 	Cache     Cache
 	Buffers   origin.Buffers // for further parts of uploads; may be nil
@@ -87,12 +88,13 @@ type Config struct {
 
 // Service uploads, downloads, copies and deletes images. Several goroutines may use it.
 type Service struct {
-	cfg    Config
-	origin *origin.Source
-	stores *origin.Stores
-	twins  *twins.Guard
-	series *deletionSeries
-	temp   *gate.Gate // for the parts in Config.TempDir
+	cfg      Config
+	resolver *origin.Resolver
+	reader   *origin.Reader
+	stores   *origin.Stores
+	twins    *twins.Guard
+	series   *deletionSeries
+	temp     *gate.Gate // for the parts in Config.TempDir
 
 	conversions, earlyConversions *pause.Slots // see maxConversions
 
@@ -110,10 +112,11 @@ func New(c Config) (*Service, error) {
 		return nil, fmt.Errorf("api.hashing_algorithm: %q is not sha256 or sha512", c.HashAlgo)
 	}
 	guard := twins.New(twins.Config{
-		Registry: c.Registry, Stores: c.Stores, Origin: c.Origin, Remote: c.OpenRemote, NodeID: c.NodeID, Log: c.Log,
+		Registry: c.Registry, Stores: c.Stores, Resolver: c.Resolver, Remote: c.OpenRemote, NodeID: c.NodeID,
+		Log: c.Log,
 	})
 	return &Service{
-		cfg: c, twins: guard, origin: c.Origin, stores: c.Stores, temp: gate.New(gate.Config{}),
+		cfg: c, twins: guard, resolver: c.Resolver, reader: c.Reader, stores: c.Stores, temp: gate.New(gate.Config{}),
 		commandMemory: semaphore.NewWeighted(commandBuffers), series: newDeletionSeries(),
 		conversions: pause.NewSlots(maxConversions, 1), earlyConversions: pause.NewSlots(maxConversions, 1),
 	}, nil

@@ -89,7 +89,7 @@ func signatureID(properties map[string]string) string {
 
 // publishStaged makes the cached chunks of staged data readable for the image that will have this data.
 func (a *attempt) publishStaged(m image.Image, o stored) {
-	object, ok := a.s.origin.StagedObject(m, a.st, o.content(), o.info.Validator)
+	object, ok := a.s.resolver.StagedObject(m, a.st, o.content(), o.info.Validator)
 	if !ok || o.size == 0 {
 		a.keep.Cancel()
 		return
@@ -174,13 +174,13 @@ func (s *Service) ImportDisk(ctx context.Context, u Upload, fn func(*image.Image
 
 // OpenVerified reads an image from its store. The body ends with an error if the data is damaged.
 func (s *Service) OpenVerified(ctx context.Context, m image.Image) (body io.ReadCloser, size int64, err error) {
-	t, err := s.origin.Resolve(ctx, m)
+	t, err := s.resolver.Resolve(ctx, m)
 	if err != nil {
 		return nil, 0, origin.UserError(err)
 	}
 	return pause.Pipe(ctx, func(ctx context.Context, w io.Writer) error {
 		p := s.newProof(m, t)
-		_, err := s.origin.Transfer(ctx, t, io.MultiWriter(p, w))
+		_, err := s.reader.Transfer(ctx, t, io.MultiWriter(p, w))
 		if err == nil {
 			var v Verdict
 			if v, err = p.conclude(ctx); err == nil && !v.Good() {
@@ -217,7 +217,7 @@ func (s *Service) discardStaged(ctx context.Context, imageID string) {
 
 // CanWrite reports whether this node can write to all these stores. Nodes of another zone may be able to.
 func (s *Service) CanWrite(stores []string) bool {
-	reach := s.origin.Reach().Stores
+	reach := s.resolver.Reach().Stores
 	return !slices.ContainsFunc(stores, func(id string) bool { return !slices.Contains(reach, id) })
 }
 

@@ -78,7 +78,7 @@ type loadedChunk struct {
 
 // newStoredFile returns a file with size bytes. The caller calls setStored when the store has it.
 func (s *Service) newStoredFile(ctx context.Context, size int64) *storedFile {
-	return &storedFile{ctx: ctx, source: s.origin.ReadRange, size: size, chunk: s.cfg.Geometry.ChunkSize, stored: make(chan struct{}), sums: map[int64][]uint64{}, seed: maphash.MakeSeed(), more: make(chan struct{})}
+	return &storedFile{ctx: ctx, source: s.reader.ReadRange, size: size, chunk: s.cfg.Geometry.ChunkSize, stored: make(chan struct{}), sums: map[int64][]uint64{}, seed: maphash.MakeSeed(), more: make(chan struct{})}
 }
 
 func (f *storedFile) setStored(at origin.Resolved, segment func(ctx context.Context, i int) (chunk.Segment, error)) *storedFile {

@@ -36,7 +36,7 @@ func (s *Service) findProvenCopy(ctx context.Context, m image.Image, l image.Loc
 		return complete, err
 	}
 	m.Locations = others
-	if complete, err = s.origin.FindOtherCopy(ctx, m, l); complete == 0 {
+	if complete, err = s.resolver.FindOtherCopy(ctx, m, l); complete == 0 {
 		return 0, cmp.Or[error](err, silent, errLast)
 	}
 	return complete, nil

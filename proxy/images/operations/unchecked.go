@@ -24,7 +24,7 @@ func (s *Service) CurrentData(ctx context.Context, m image.Image) (Data, error) 
 	if err != nil || !d.IsUnchecked() {
 		return d, err
 	}
-	s.origin.Doubt(d.copies.LocationID)
+	s.resolver.Doubt(d.copies.LocationID)
 	return s.Data(ctx, m)
 }
 

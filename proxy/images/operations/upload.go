@@ -417,7 +417,7 @@ func (a *attempt) publish(m image.Image, o stored) {
 	l := m.Locations[i]
 	c := o.content()
 	c.LocationID = l.ID
-	a.keep.Publish(a.s.origin.AddUpload(m, l, a.st, c, o.info.Validator))
+	a.keep.Publish(a.s.resolver.AddUpload(m, l, a.st, c, o.info.Validator))
 }
 
 // abandon reverts the attempt. It uses its own context, because the client may have disconnected.

@@ -66,7 +66,7 @@ func checkManifest(t *testing.T, b *bench, m image.Image, data []byte) {
 	d, err := b.Data(t.Context(), m)
 	testkit.Must(t, err)
 	count := geometry.ChunkCount(d.Size)
-	seg, err := b.origin.Segment(t.Context(), d.copies.Object.Key, 0, count)
+	seg, err := b.origin.Resolver.Segment(t.Context(), d.copies.Object.Key, 0, count)
 	if err != nil || seg == nil || seg.ChunkCount() != count {
 		t.Fatalf("manifest: %v, %v", seg, err)
 	}
@@ -393,7 +393,7 @@ func TestUploadSucceedsWithoutCacheBuffers(t *testing.T) {
 				d, err := b.Data(t.Context(), m)
 				testkit.Must(t, err)
 				count := geometry.ChunkCount(d.Size)
-				seg, err := b.origin.Segment(t.Context(), d.copies.Object.Key, 0, count)
+				seg, err := b.origin.Resolver.Segment(t.Context(), d.copies.Object.Key, 0, count)
 				if err != nil || seg.ChunkCount() != count {
 					t.Fatal(seg, err)
 				}

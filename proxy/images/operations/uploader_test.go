@@ -15,16 +15,16 @@ func TestNewUploadIsFoundByOtherNodes(t *testing.T) {
 	b := newBench(t, nil)
 	m, err := b.upload(b.queued(nil), bytes.NewReader(backendtest.MakeData(1000)), -1)
 	testkit.Must(t, err)
-	o, err := b.origin.FindObject(t.Context(), m.ID)
+	o, err := b.origin.Resolver.FindObject(t.Context(), m.ID)
 	if err != nil || len(b.cache.published[o.Key]) == 0 {
 		t.Errorf("the chunks under %q can't be read: %v", o.Key, err)
 	}
-	if node, err := b.origin.Uploader(t.Context(), o); err != nil || node != "n1" {
+	if node, err := b.origin.Resolver.Uploader(t.Context(), o); err != nil || node != "n1" {
 		t.Errorf("uploaded by %q, %v", node, err)
 	}
 	empty, err := b.upload(b.queued(nil), bytes.NewReader(nil), -1)
 	testkit.Must(t, err)
-	if _, err := b.origin.FindObject(t.Context(), empty.ID); !errors.Is(err, origin.ErrNoData) {
+	if _, err := b.origin.Resolver.FindObject(t.Context(), empty.ID); !errors.Is(err, origin.ErrNoData) {
 		t.Errorf("an empty image: %v", err)
 	}
 }

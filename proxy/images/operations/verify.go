@@ -32,11 +32,11 @@ func (v Verdict) Good() bool { return !v.Missing && !v.Changed && len(v.Bad) == 
 // Verify reads an image from one of its locations and compares it with its digests. These reads count as audits.
 // progress is called after each step; nil: nothing. An error means unreadable data, not wrong data.
 func (s *Service) Verify(ctx context.Context, m image.Image, l image.Location, progress func(bytes int)) (Verdict, error) {
-	t, err := s.origin.ResolveUncached(ctx, m, l)
+	t, err := s.resolver.ResolveUncached(ctx, m, l)
 	known := errors.Is(err, origin.ErrBadData)
 	if known { // it may have been restored since
 		var a origin.Audited
-		a, err = s.origin.ResolveForAudit(ctx, m, l)
+		a, err = s.resolver.ResolveForAudit(ctx, m, l)
 		t = a.Resolved
 	}
 	if errors.Is(err, backends.ErrNotFound) {
@@ -46,7 +46,7 @@ func (s *Service) Verify(ctx context.Context, m image.Image, l image.Location, p
 		return Verdict{}, err
 	}
 	p := s.newProof(m, t)
-	n, err := s.origin.ReadAll(ctx, t, io.MultiWriter(p, progressWriter(progress)))
+	n, err := s.reader.ReadAll(ctx, t, io.MultiWriter(p, progressWriter(progress)))
 	switch {
 	case errors.Is(err, backends.ErrNotFound):
 		return Verdict{Missing: true, Bytes: n}, nil
@@ -100,7 +100,7 @@ func (p *verifier) conclude(ctx context.Context) (Verdict, error) {
 	if p.t.Hashed {
 		count := p.s.cfg.Geometry.ChunkCount(p.t.Object.Size)
 		for seg, got := range p.Manifest() {
-			want, err := p.s.origin.Segment(ctx, p.t.Object.Key, seg, count)
+			want, err := p.s.resolver.Segment(ctx, p.t.Object.Key, seg, count)
 			if err != nil && !errors.Is(err, chunk.ErrCorrupt) { // without the manifest, the hash decides
 				return v, err
 			}

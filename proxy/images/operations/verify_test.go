@@ -106,7 +106,7 @@ func TestCopyAddsLocationWithCorrectData(t *testing.T) {
 	b.store.Replace(object(other), data)
 	testkit.Must(t, b.Delete(t.Context(), other))
 	b.store.Replace(object(other), data)
-	b.origin.Forget(other.Locations[0].ID)
+	b.origin.Resolver.Forget(other.Locations[0].ID)
 	if err := b.Copy(t.Context(), other, "second", nil); err == nil || second.Len() != 1 {
 		t.Errorf("%v, %d objects", err, second.Len())
 	}

@@ -81,16 +81,16 @@ func placeOf(st *Store, at backends.Locator) (place, prefix string) {
 }
 
 // accessOf returns the access of a location. Locations with credentials of users have their own.
-func (s *Source) accessOf(st *Store, at backends.Locator) *access {
+func (h *Health) accessOf(st *Store, at backends.Locator) *access {
 	key := accessKey{store: st.ID, isForeign: st.isForeign(at)}
 	if !st.Limited { // otherwise all its reads wait in one queue
 		key.place, _ = placeOf(st, at)
 	}
-	if a, ok := s.accesses.Get(key); ok {
+	if a, ok := h.accesses.Get(key); ok {
 		return a
 	}
 	fresh := &access{suspects: map[backends.Locator]*fault{}}
-	known, _, _ := s.accesses.PeekOrAdd(key, fresh)
+	known, _, _ := h.accesses.PeekOrAdd(key, fresh)
 	return cmp.Or(known, fresh)
 }
 
@@ -109,7 +109,7 @@ func isAboutData(err error) bool {
 func isAnswer(err error) bool { return isAboutData(err) || errors.Is(err, backends.ErrSlowDown) }
 
 // faultOf is access.current for a location.
-func (s *Source) faultOf(st *Store, at backends.Locator) fault { return s.accessOf(st, at).current(at) }
+func (h *Health) faultOf(st *Store, at backends.Locator) fault { return h.accessOf(st, at).current(at) }
 
 // current returns a copy of the fault that a read of an object would meet. Its cause is "" if there is none.
 func (a *access) current(at backends.Locator) fault {
@@ -122,39 +122,38 @@ func (a *access) current(at backends.Locator) fault {
 }
 
 // isDetoured reports whether reads go through other nodes first. One fast read of another node does not prove that this node is slow.
-func (s *Source) isDetoured(f fault) bool {
-	isRunning := f.sample.node != "" && (s.cfg.IsRunning == nil || s.cfg.IsRunning(f.sample.node))
+func (h *Health) isDetoured(f fault) bool {
+	isRunning := f.sample.node != "" && (h.isRunning == nil || h.isRunning(f.sample.node))
 	return isRunning && (f.cause != Slow || f.failedProbes > 0)
 }
 
 // suspect starts the probes of an object and of its whole access.
-func (s *Source) suspect(cause Cause, read sample) {
-	//mutate:false TestDeadURLOfUserIsNoFault
+func (h *Health) suspect(cause Cause, read sample) {
 	if read.node == "" && read.isUsers {
 		return
 	}
-	a := s.accessOf(read.store, read.at)
+	a := h.accessOf(read.store, read.at)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	known := a.suspects[read.at]
 	isNew := known == nil && read.ref != "" && len(a.suspects) < maxSuspects
 	if cause != Slow && (isNew || known != nil) {
-		a.suspects[read.at] = s.noteFault(known, cause, read, func(f *fault) { s.watchObject(a, f) })
+		a.suspects[read.at] = h.noteFault(known, cause, read, func(f *fault) { h.watchObject(a, f) })
 	}
 	// A client that repeats one failing read must not multiply the probes.
 	if a.fault != nil || isNew || time.Since(a.cleared) >= probeInterval {
-		a.fault = s.noteFault(a.fault, cause, read, func(f *fault) { s.watchAccess(a, f) })
+		a.fault = h.noteFault(a.fault, cause, read, func(f *fault) { h.watchAccess(a, f) })
 	}
 }
 
 // noteFault returns a new fault if f is nil. A sample that another node has read replaces the former one.
-func (s *Source) noteFault(f *fault, cause Cause, read sample, watch func(*fault)) *fault {
+func (h *Health) noteFault(f *fault, cause Cause, read sample, watch func(*fault)) *fault {
 	switch now := time.Now(); {
 	case f == nil:
 		f = &fault{cause: cause, sample: read, sampled: now, since: cmp.Or(read.began, now)}
-		if s.tasks.begin() {
+		if h.tasks.begin() {
 			go func() {
-				defer s.tasks.running.Done()
+				defer h.tasks.running.Done()
 				watch(f)
 			}()
 		}

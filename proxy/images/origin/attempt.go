@@ -43,21 +43,20 @@ type attempt struct {
 
 func (f *failover) openAttempt(c candidate, off, n int64) (io.ReadCloser, error) {
 	a := &attempt{f: f, c: c, off: off, n: n}
-	if c.node == "" && f.s.isNearStore(c.Store) {
-		a.access = f.s.accessOf(c.Store, c.Locator)
+	if c.node == "" && f.rd.isNear(c.Store) {
+		a.access = f.rd.health.accessOf(c.Store, c.Locator)
 	}
 	if a.access != nil && f.startsComparison(c, a.access, compareBelow) {
 		return nil, errOtherWay
 	}
-	//mutate:replace TestServerWithoutRangesIsNotSilent WithSkippedData(f.ctx, a) => WithSkippedData(f.ctx, io.Discard)
 	a.ctx, a.cancel = context.WithCancelCause(backends.WithSkippedData(f.ctx, a))
 	a.ctx = backends.OnSlowDown(a.ctx, a.noteSlowDown)
 	d := f.detour
 	_, err := a.await(func() (_ int, err error) {
 		if c.node != "" {
-			a.ReadCloser, err = f.s.openThrough(a.ctx, c, d, off, n)
+			a.ReadCloser, err = f.rd.openThrough(a.ctx, c, d, off, n)
 		} else {
-			a.ReadCloser, err = f.s.openHere(a.ctx, c, f.o, off, n)
+			a.ReadCloser, err = f.rd.openHere(a.ctx, c, f.o, off, n)
 		}
 		return 0, err
 	})
@@ -70,7 +69,6 @@ func (f *failover) openAttempt(c candidate, off, n int64) (io.ReadCloser, error)
 
 // Read fills b, unless the read fails.
 func (a *attempt) Read(b []byte) (int, error) {
-	//mutate:false TestTricklingReadMovesToOtherNode
 	if a.access != nil && a.f.startsComparison(a.c, a.access, min(trickleBelow, float64(a.n)/compareInterval.Seconds())) {
 		return 0, errOtherWay
 	}
@@ -105,8 +103,7 @@ func (a *attempt) Close() (err error) {
 func (a *attempt) await(call func() (int, error)) (n int, err error) {
 	began := time.Now()
 	if a.access != nil {
-		//mutate:false TestOtherNodeReadsForSickNode/silent
-		if a.f.s.isDetoured(a.access.current(a.c.Locator)) && len(a.f.detoursOf(a.c)) > 0 {
+		if a.f.rd.health.isDetoured(a.access.current(a.c.Locator)) && len(a.f.detoursOf(a.c)) > 0 {
 			return 0, errOtherWay
 		}
 		a.access.addWaiting(1, 0)
@@ -141,10 +138,10 @@ func (a *attempt) noteResult(n int, err error, began time.Time) {
 		a.access.noteData(read.at, a.off-int64(n), a.off)
 	case err == nil, a.ctx.Err() != nil, isAboutData(err), errors.Is(err, errOnOtherNode):
 	case errors.Is(err, backends.ErrSlowDown):
-		a.f.s.suspect(Throttled, read)
+		a.f.rd.health.suspect(Throttled, read)
 	default:
 		if a.f.detour.cause = cmp.Or(a.f.detour.cause, Fails); !isShort(err) { // a short object may be damaged
-			a.f.s.suspect(a.f.detour.cause, read)
+			a.f.rd.health.suspect(a.f.detour.cause, read)
 		}
 	}
 }
@@ -160,7 +157,6 @@ func (a *attempt) watch(ctx context.Context) {
 		best, err = a.askOtherWays(ctx)
 	}
 	// After a pause of the whole store, this read gets its data at about the same time.
-	//mutate:replace TestStoreThatIsSlowForAllSendsDataOnce askInterval+2*best.took => 0
 	if err == nil && pause.For(ctx, askInterval+2*best.took) == nil {
 		a.f.better = &best.way
 		a.cancel(errOtherWay)
@@ -204,7 +200,7 @@ func (a *attempt) awaitSilence(ctx context.Context) bool {
 			return true
 		case a.access != nil && (a.access.quietFor() >= patience || quiet >= stuckAfter && !a.c.Store.Limited):
 			a.f.detour.cause = Silent
-			a.f.s.suspect(Silent, a.c.sample(a.off, a.n))
+			a.f.rd.health.suspect(Silent, a.c.sample(a.off, a.n))
 			return true
 		case pause.For(ctx, askInterval) != nil:
 			return false

@@ -22,7 +22,7 @@ type Audited struct {
 }
 
 // ResolveForAudit also resolves wrong data. This node does not remember it, because downloads must not use it.
-func (s *Source) ResolveForAudit(ctx context.Context, m image.Image, l image.Location) (a Audited, err error) {
+func (s *Resolver) ResolveForAudit(ctx context.Context, m image.Image, l image.Location) (a Audited, err error) {
 	ctx = registry.WithCurrentFacts(ctx)
 	st := s.stores.Of(l)
 	if st == nil {
@@ -66,7 +66,7 @@ func hasCommonHash(m image.Image) bool {
 }
 
 // StatObject asks the store for size and validator. backends.ErrNotFound means that no other node can have the data.
-func (s *Source) StatObject(ctx context.Context, r Resolved) (backends.Info, error) {
+func (s *Resolver) StatObject(ctx context.Context, r Resolved) (backends.Info, error) {
 	info, err := r.Store.Backend.Stat(ctx, r.Locator)
 	if err != nil && (r.Object.OriginNode == "" || r.Object.OriginNode != s.cfg.NodeID) {
 		err = s.missingHere(r.Store, err)
@@ -85,11 +85,11 @@ const checkTimeout = 6 * time.Hour
 type CheckChanged func(ctx context.Context, m image.Image, l image.Location) error
 
 // SetCheckChanged comes before the first read. Without it, changed objects without a manifest are not read.
-func (s *Source) SetCheckChanged(check CheckChanged) { s.checkChanged = check }
+func (s *Resolver) SetCheckChanged(check CheckChanged) { s.checkChanged = check }
 
 // acceptChanged returns the candidate with the present validator if its data is correct. While the image
 // has other locations, the check runs in the background.
-func (s *Source) acceptChanged(ctx context.Context, m image.Image, c candidate) (candidate, bool) {
+func (s *Resolver) acceptChanged(ctx context.Context, m image.Image, c candidate) (candidate, bool) {
 	i := slices.IndexFunc(m.Locations, func(l image.Location) bool { return l.ID == c.LocationID })
 	if s.checkChanged == nil || i < 0 {
 		return c, false

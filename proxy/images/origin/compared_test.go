@@ -42,15 +42,15 @@ func TestOnlyCacheFillsWithManifestOmitConfirmation(t *testing.T) {
 			if !c.noManifest {
 				b.hash(m, data)
 			}
-			r, err := b.ResolveLocation(t.Context(), m, m.Locations[0])
+			r, err := b.Resolver.ResolveLocation(t.Context(), m, m.Locations[0])
 			testkit.Must(t, err)
-			s, err := b.openStream(t.Context(), m, r, r.Object, c.off, c.n, c.forPeer)
+			s, err := b.Reader.openStream(t.Context(), m, r, r.Object, c.off, c.n, c.forPeer)
 			testkit.Must(t, err)
 			testkit.Must(t, s.Close())
 			if got := spy.compared.Load(); got != c.want {
 				t.Errorf("compared: %v", got)
 			}
-			if _, err := b.ReadAll(t.Context(), r, io.Discard); err != nil || spy.compared.Load() {
+			if _, err := b.Reader.ReadAll(t.Context(), r, io.Discard); err != nil || spy.compared.Load() {
 				t.Errorf("audit: %v, compared: %v", err, spy.compared.Load())
 			}
 		})

@@ -17,7 +17,7 @@ import (
 // is the current one. It is the zero value for an image of 0 bytes.
 type Copies struct {
 	Resolved
-	s     *Source
+	s     *Resolver
 	m     image.Image
 	rest  []image.Location // the locations after the current one
 	last  error            // why the locations before the current one have failed
@@ -27,7 +27,7 @@ type Copies struct {
 // FindCopies returns the locations of an image, beginning with the first one that can be resolved.
 // Stores in prefer come first, in this order. The error is ErrNoData only if the image never got
 // data. Lost data is another error, because clients take "no data" for an empty image.
-func (s *Source) FindCopies(ctx context.Context, m image.Image, prefer ...string) (Copies, error) {
+func (s *Resolver) FindCopies(ctx context.Context, m image.Image, prefer ...string) (Copies, error) {
 	if m.Status != image.Active && m.Status != image.Deactivated || len(m.Locations) == 0 && m.Size == nil {
 		return Copies{}, ErrNoData
 	}
@@ -97,7 +97,7 @@ func unreadable(m image.Image, err error) error {
 }
 
 // FindObject returns the data of an image as caches know it, for work without a client, or ErrNoData.
-func (s *Source) FindObject(ctx context.Context, imageID string) (chunk.Object, error) {
+func (s *Resolver) FindObject(ctx context.Context, imageID string) (chunk.Object, error) {
 	m, err := s.cfg.Images.Get(ctx, imageID)
 	if err != nil {
 		return chunk.Object{}, err
@@ -116,7 +116,7 @@ func (s *Source) FindObject(ctx context.Context, imageID string) (chunk.Object, 
 const copyPatience = 500 * time.Millisecond
 
 // FindOtherCopy returns a location other than l with all data now, or 0. The error says that a store could not tell.
-func (s *Source) FindOtherCopy(ctx context.Context, m image.Image, l image.Location) (locationID int64, err error) {
+func (s *Resolver) FindOtherCopy(ctx context.Context, m image.Image, l image.Location) (locationID int64, err error) {
 	locations := s.sortLocations(m)
 	errs := make([]error, len(locations))
 	var questions []func(context.Context) (int64, error)
@@ -147,12 +147,12 @@ func (s *Source) FindOtherCopy(ctx context.Context, m image.Image, l image.Locat
 }
 
 // FindCopyInStore is FindOtherCopy for the locations in the store of l.
-func (s *Source) FindCopyInStore(ctx context.Context, m image.Image, l image.Location) (locationID int64, err error) {
+func (s *Resolver) FindCopyInStore(ctx context.Context, m image.Image, l image.Location) (locationID int64, err error) {
 	m.Locations = slices.DeleteFunc(slices.Clone(m.Locations), func(o image.Location) bool { return s.stores.Of(o) != s.stores.Of(l) })
 	return s.FindOtherCopy(ctx, m, l)
 }
 
-func (s *Source) isComplete(ctx context.Context, m image.Image, l image.Location) (bool, error) {
+func (s *Resolver) isComplete(ctx context.Context, m image.Image, l image.Location) (bool, error) {
 	r, err := s.ResolveLocation(ctx, m, l)
 	if err != nil {
 		return false, err

@@ -26,10 +26,10 @@ func TestOnlyCompleteObjectIsAnotherCopy(t *testing.T) {
 	} {
 		p.light.StatErr = nil
 		m := p.twice([]byte("data"), false)
-		_, err := p.ResolveLocation(t.Context(), m, m.Locations[1])
+		_, err := p.Resolver.ResolveLocation(t.Context(), m, m.Locations[1])
 		testkit.Must(t, err)
 		c.change(&m)
-		if id, err := p.FindOtherCopy(t.Context(), m, m.Locations[0]); (id != 0) != c.found || (err != nil) != c.unknown {
+		if id, err := p.Resolver.FindOtherCopy(t.Context(), m, m.Locations[0]); (id != 0) != c.found || (err != nil) != c.unknown {
 			t.Errorf("%s: location %d, %v", name, id, err)
 		}
 	}
@@ -39,8 +39,8 @@ func TestDamagedObjectIsNoOtherCopy(t *testing.T) {
 	p := newPair(t, nil)
 	m := p.twice([]byte("data"), true)
 	testkit.Must(t, p.reg.MarkCorrupt(t.Context(), m.Locations[0].ID))
-	p.Forget(m.Locations[0].ID)
-	if id, err := p.FindOtherCopy(t.Context(), m, m.Locations[1]); id != 0 || err != nil {
+	p.Resolver.Forget(m.Locations[0].ID)
+	if id, err := p.Resolver.FindOtherCopy(t.Context(), m, m.Locations[1]); id != 0 || err != nil {
 		t.Errorf("location %d, %v", id, err)
 	}
 }
@@ -50,12 +50,12 @@ func TestPeerGetsOnlyTheLocationThatItNames(t *testing.T) {
 	p := newPair(t, nil)
 	p.SetPeers(struct{ Peers }{})
 	m := p.twice([]byte("data"), true)
-	r, err := p.Resolve(t.Context(), m)
+	r, err := p.Resolver.Resolve(t.Context(), m)
 	testkit.Must(t, err)
 	otherKey, removed := r.Object, r.Object
 	otherKey.Key, removed.Ref = "p:other", objectRef(m.ID, 999)
 	for _, o := range []chunk.Object{otherKey, removed} {
-		if _, err := p.OpenForPeer(t.Context(), o, 0, 1); !errors.Is(err, chunk.ErrUnresolved) {
+		if _, err := p.Reader.OpenForPeer(t.Context(), o, 0, 1); !errors.Is(err, chunk.ErrUnresolved) {
 			t.Errorf("%+v: %v", o, err)
 		}
 	}

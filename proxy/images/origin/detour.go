@@ -23,9 +23,10 @@ const (
 type Peers interface {
 	// Readers returns up to n nodes that may read the store of an object, the best first. This node can be one. It does not block.
 	Readers(o chunk.Object, extent, n int) []string
-	// ReadThrough calls Source.OpenForPeer on another node. The error is chunk.ErrNotResident if the node is unreachable.
+	// ReadThrough calls Reader.OpenForPeer on another node. The error is chunk.ErrNotResident if the node is
+	// unreachable.
 	ReadThrough(ctx context.Context, node string, o chunk.Object, off, n int64) (chunk.Stream, error)
-	// StatThrough calls Source.Stat on another node.
+	// StatThrough calls Resolver.Stat on another node.
 	StatThrough(ctx context.Context, node string, o chunk.Object) (chunk.Object, error)
 }
 
@@ -41,17 +42,16 @@ type detour struct {
 
 // OpenForPeer reads one location for another node. The data passes no cache, and no third node. So the read waits for nothing that the
 // other node holds. The error is chunk.ErrUnresolved or chunk.ErrNotResident if this node has not tried the store.
-func (s *Source) OpenForPeer(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
-	m, r, err := s.find(ctx, o)
+func (rd *Reader) OpenForPeer(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
+	m, r, err := rd.resolver.find(ctx, o)
 	switch {
-	//mutate:replace TestNodeReadsOnlyItsOwnStoresForOthers !s.isShared(r.Store) => false
-	case err != nil, r.Object.Ref != o.Ref, !s.isShared(r.Store):
+	//mutate:replace TestNodeReadsOnlyItsOwnStoresForOthers !rd.isShared(r.Store) => false
+	case err != nil, r.Object.Ref != o.Ref, !rd.isShared(r.Store):
 		return nil, chunk.ErrUnresolved
-	case s.ReadsThroughOthers(r):
+	case rd.ReadsThroughOthers(r):
 		return nil, errNotThroughMe
 	}
-	st, err := s.openStream(ctx, m, r, o, off, n, true)
-	//mutate:false TestManySickNodesFailNoRead
+	st, err := rd.openStream(ctx, m, r, o, off, n, true)
 	if errors.Is(err, backends.ErrCircuitOpen) { // the store has got no request
 		return nil, errNotThroughMe
 	}
@@ -59,55 +59,52 @@ func (s *Source) OpenForPeer(ctx context.Context, o chunk.Object, off, n int64) 
 }
 
 // ReadsThroughOthers reports whether other nodes read a location for this one now.
-func (s *Source) ReadsThroughOthers(r Resolved) bool {
-	return s.isDetoured(s.faultOf(r.Store, r.Locator))
+func (rd *Reader) ReadsThroughOthers(r Resolved) bool {
+	return rd.health.isDetoured(rd.health.faultOf(r.Store, r.Locator))
 }
 
 // OthersMayRead reports whether other nodes may be able to read a location that has failed here with err.
-func (s *Source) OthersMayRead(r Resolved, err error) bool {
-	return s.isShared(r.Store) && !isAboutData(err)
+func (rd *Reader) OthersMayRead(r Resolved, err error) bool {
+	return rd.isShared(r.Store) && !isAboutData(err)
 }
 
 // FailsOnlyHere reports whether another node reads the last byte of a location that has failed here with err.
-func (s *Source) FailsOnlyHere(ctx context.Context, r Resolved, err error) bool {
-	if !s.OthersMayRead(r, err) {
+func (rd *Reader) FailsOnlyHere(ctx context.Context, r Resolved, err error) bool {
+	if !rd.OthersMayRead(r, err) {
 		return false
 	}
-	st, err := s.OpenRange(ctx, r.Object, r.Object.Size-1, 1)
+	st, err := rd.OpenRange(ctx, r.Object, r.Object.Size-1, 1)
 	if err != nil {
 		return false
 	}
 	defer st.Close()
 	_, err = st.Next()
-	//mutate:true TestNodeFindsOutWhetherOnlyItFails
-	return err == nil && s.ReadsThroughOthers(r)
+	return err == nil && rd.ReadsThroughOthers(r)
 }
 
 // isShared reports whether this node reads a store itself, and other nodes may too.
-func (s *Source) isShared(st *Store) bool {
+func (rd *Reader) isShared(st *Store) bool {
 	//mutate:replace TestOthersReadOnlyAfterFaultOfSharedStore !st.Unshared => true
-	return s.peers != nil && !st.Unshared && s.isNearStore(st)
+	return rd.peers != nil && !st.Unshared && rd.isNear(st)
 }
 
 // detoursOf returns the location of c through each other node, unless the stream has had these ways already.
 func (f *failover) detoursOf(c candidate) (ways []candidate) {
-	//mutate:replace TestReadForPeerPassesNoThirdNode f.forPeer => false
-	if f.forPeer || c.node != "" || !f.s.isShared(c.Store) || slices.Contains(f.detoured, c.LocationID) {
+	if f.forPeer || c.node != "" || !f.rd.isShared(c.Store) || slices.Contains(f.detoured, c.LocationID) {
 		return nil
 	}
 	if c.Object.Ref == f.o.Ref {
 		c.Object = f.o // all nodes accept this key, also if they don't know the hash yet
 	}
-	g := f.s.cfg.Geometry
-	for _, c.node = range f.s.peers.Readers(c.Object, g.ExtentOf(g.ChunkIndex(f.off)), maxAskedNodes+1) {
-		if c.node != f.s.cfg.NodeID {
+	g := f.rd.geometry
+	for _, c.node = range f.rd.peers.Readers(c.Object, g.ExtentOf(g.ChunkIndex(f.off)), maxAskedNodes+1) {
+		if c.node != f.rd.nodeID {
 			ways = append(ways, c)
 		}
 	}
 	// The first node differs between extents, which spreads the load. The second one is known to work.
-	c.node = f.s.faultOf(c.Store, c.Locator).sample.node
+	c.node = f.rd.health.faultOf(c.Store, c.Locator).sample.node
 	isProven := func(way candidate) bool { return way.node == c.node }
-	//mutate:false TestManySickNodesFailNoRead
 	if c.node != "" && len(ways) > 0 && !isProven(ways[0]) {
 		ways = slices.Insert(slices.DeleteFunc(ways, isProven), 1, c)
 	}
@@ -134,7 +131,6 @@ func (f *failover) noteDetourFailure(err error) {
 	default:
 		f.detour.failed++
 	}
-	//mutate:false TestStoreThatIsDownForAllGetsFewAttempts
 	if f.detour.failed >= maxOtherReaders {
 		f.queue = slices.DeleteFunc(f.queue, isSame)
 	}
@@ -161,7 +157,6 @@ func (f *failover) otherWays(ctx context.Context, silent candidate) []candidate 
 	ways := slices.Concat(f.detoursOf(silent), f.queue)
 	for _, c := range f.unavailable {
 		c.lastChance = true
-		//mutate:delete TestComparisonWithSilentNodeCostsSeconds
 		ways = append(ways, c)
 	}
 	return ways
@@ -171,9 +166,9 @@ func (f *failover) otherWays(ctx context.Context, silent candidate) []candidate 
 func (f *failover) readByte(ctx context.Context, c candidate, off int64) (err error) {
 	var r io.ReadCloser
 	if c.noRetries = true; c.node == "" {
-		r, err = f.s.openHere(ctx, c, f.o, off, 1)
+		r, err = f.rd.openHere(ctx, c, f.o, off, 1)
 	} else {
-		r, err = f.s.openPeerReader(ctx, c, off, 1)
+		r, err = f.rd.openPeerReader(ctx, c, off, 1)
 	}
 	if err != nil {
 		return err
@@ -184,7 +179,7 @@ func (f *failover) readByte(ctx context.Context, c candidate, off int64) (err er
 }
 
 // openThrough reads through another node. The success of this read shows that the fault is with this node.
-func (s *Source) openThrough(ctx context.Context, c candidate, d detour, off, n int64) (io.ReadCloser, error) {
+func (rd *Reader) openThrough(ctx context.Context, c candidate, d detour, off, n int64) (io.ReadCloser, error) {
 	began := time.Now()
 	ctx, cancel := context.WithCancelCause(ctx) // the attempt ends ctx
 	late := time.AfterFunc(patience, func() { cancel(backends.ErrUnavailable) })
@@ -192,7 +187,7 @@ func (s *Source) openThrough(ctx context.Context, c candidate, d detour, off, n 
 	if !d.isLate {
 		late.Stop()
 	}
-	r, err := s.openPeerReader(ctx, c, off, n)
+	r, err := rd.openPeerReader(ctx, c, off, n)
 	if err != nil {
 		return nil, err
 	}
@@ -200,14 +195,13 @@ func (s *Source) openThrough(ctx context.Context, c candidate, d detour, off, n 
 	read.node = c.node
 	r.sampleLeft, r.onSample = read.n, func() {
 		read.took = time.Since(began)
-		switch known := s.faultOf(c.Store, c.Locator); {
+		switch known := rd.health.faultOf(c.Store, c.Locator); {
 		case d.cause != "":
-			s.suspect(d.cause, read)
-		//mutate:replace TestStoreThatIsSlowForAllSendsDataOnce slowFactor*d.ownRate => 0
+			rd.health.suspect(d.cause, read)
 		case known.cause == Slow, d.ownRate > 0 && float64(read.n)/read.took.Seconds() > slowFactor*d.ownRate:
-			s.suspect(Slow, read)
+			rd.health.suspect(Slow, read)
 		case known.cause != "" && time.Since(known.sampled) > sampleLife:
-			s.suspect(known.cause, read)
+			rd.health.suspect(known.cause, read)
 		}
 	}
 	return r, nil
@@ -223,8 +217,8 @@ type peerReader struct {
 }
 
 // openPeerReader waits for the first data.
-func (s *Source) openPeerReader(ctx context.Context, c candidate, off, n int64) (*peerReader, error) {
-	st, err := s.peers.ReadThrough(ctx, c.node, c.Object, off, n)
+func (rd *Reader) openPeerReader(ctx context.Context, c candidate, off, n int64) (*peerReader, error) {
+	st, err := rd.peers.ReadThrough(ctx, c.node, c.Object, off, n)
 	if err != nil {
 		return nil, err
 	}

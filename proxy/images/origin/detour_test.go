@@ -114,7 +114,7 @@ func (r *viewReader) Read(p []byte) (int, error) {
 type group struct {
 	*bench
 	ids     []string
-	sources []*Source
+	sources []*Parts
 	views   []*storeView
 	second  *mem.Store
 	image   image.Image
@@ -136,7 +136,7 @@ func newGroup(t *testing.T, change func(*Store)) *group {
 		}
 		stores, err := NewStores([]Store{main, {ID: "second", Backend: g.second}}, "main", false)
 		testkit.Must(t, err)
-		c := g.cfg
+		c := g.Resolver.cfg
 		c.NodeID, c.Stores, c.Locations = fmt.Sprint("n", i), stores, g.reg
 		c.StatByCoordinator = func(_ context.Context, o chunk.Object) (chunk.Object, bool, error) { return o, false, nil }
 		s := New(c)
@@ -144,7 +144,7 @@ func newGroup(t *testing.T, change func(*Store)) *group {
 		t.Cleanup(func() { testkit.Must(t, s.Close(context.Background())) })
 		g.ids, g.sources, g.views = append(g.ids, c.NodeID), append(g.sources, s), append(g.views, view)
 	}
-	g.Source = g.sources[0]
+	g.Parts = g.sources[0]
 	return g
 }
 
@@ -157,11 +157,11 @@ func (g *group) ReadThrough(ctx context.Context, node string, o chunk.Object, of
 	if g.answer != nil {
 		return nil, g.answer
 	}
-	return g.sources[slices.Index(g.ids, node)].OpenForPeer(ctx, o, off, n)
+	return g.sources[slices.Index(g.ids, node)].Reader.OpenForPeer(ctx, o, off, n)
 }
 
 func (g *group) StatThrough(ctx context.Context, node string, o chunk.Object) (chunk.Object, error) {
-	return g.sources[slices.Index(g.ids, node)].Stat(ctx, o)
+	return g.sources[slices.Index(g.ids, node)].Resolver.Stat(ctx, o)
 }
 
 func (g *group) setAll(t trouble) {
@@ -198,7 +198,7 @@ func (g *group) expectFaultsWithinAMinute(want ...storeFault) {
 	g.t.Helper()
 	time.Sleep(time.Minute)
 	var got []storeFault
-	for _, v := range g.Verdicts() {
+	for _, v := range g.Health.Verdicts() {
 		if v.Reads != "" {
 			got = append(got, storeFault{v.Store, v.Reads, v.Detoured})
 		}
@@ -260,12 +260,12 @@ func TestNodeFindsOutWhetherOnlyItFails(t *testing.T) {
 	for sick, want := range map[int]bool{0: false, 1: true, 5: false} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newGroup(t, nil)
-			r, err := g.Resolve(t.Context(), g.image)
+			r, err := g.Resolver.Resolve(t.Context(), g.image)
 			testkit.Must(t, err)
 			for _, v := range g.views[:sick] {
 				v.set(refusal)
 			}
-			if g.FailsOnlyHere(t.Context(), r, backends.ErrUnavailable) != want || g.FailsOnlyHere(t.Context(), r, backends.ErrNotFound) {
+			if g.Reader.FailsOnlyHere(t.Context(), r, backends.ErrUnavailable) != want || g.Reader.FailsOnlyHere(t.Context(), r, backends.ErrNotFound) {
 				t.Errorf("a wrong answer with %d sick nodes", sick)
 			}
 		})
@@ -289,7 +289,7 @@ func TestStoreThatIsSlowForAllSendsDataOnce(t *testing.T) {
 		g := newGroup(t, nil)
 		expectNoDetour := func() {
 			t.Helper()
-			for _, a := range g.accesses.Values() {
+			for _, a := range g.Health.accesses.Values() {
 				if f := a.current(backends.Locator{}); f.cause != "" {
 					t.Fatalf("the node suspects that its reads %s", f.cause)
 				}
@@ -367,11 +367,11 @@ func TestReadReturnsItsStreamBeforeItOpensAnother(t *testing.T) {
 		g := newGroup(t, func(st *Store) { st.Backend = backends.Limit(st.Backend, backends.Limits{Streams: 1}) })
 		g.views[0].set(delay(2 * time.Second))
 		g.stopped = g.ids[1:]
-		o, err := g.FindObject(t.Context(), g.image.ID)
+		o, err := g.Resolver.FindObject(t.Context(), g.image.ID)
 		testkit.Must(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
-		if _, err := origintest.ReadObject(ctx, g.Source, o, 0, o.Size); err != nil || g.views[0].opens.Load() != 2 {
+		if _, err := origintest.ReadObject(ctx, g.Reader, o, 0, o.Size); err != nil || g.views[0].opens.Load() != 2 {
 			t.Errorf("after %d opens: %v", g.views[0].opens.Load(), err)
 		}
 	})
@@ -452,10 +452,10 @@ func TestNodeOfEarlierVersionReadsAsOwner(t *testing.T) {
 
 func TestNodeReadsOnlyItsOwnStoresForOthers(t *testing.T) {
 	g := newGroup(t, func(st *Store) { st.Zone = "east" })
-	o, err := g.FindObject(t.Context(), g.image.ID)
+	o, err := g.Resolver.FindObject(t.Context(), g.image.ID)
 	testkit.Must(t, err)
-	g.cfg.Near = func(zone string) bool { return zone == "west" }
-	if _, err := g.OpenForPeer(t.Context(), o, 0, 1); !errors.Is(err, chunk.ErrUnresolved) {
+	g.Reader.isNear = (&Config{Near: func(zone string) bool { return zone == "west" }}).isNearStore
+	if _, err := g.Reader.OpenForPeer(t.Context(), o, 0, 1); !errors.Is(err, chunk.ErrUnresolved) {
 		t.Errorf("a read in the store of another zone: %v", err)
 	}
 }
@@ -476,10 +476,10 @@ func TestOtherNodeFindsSizeForSickCoordinator(t *testing.T) {
 func TestReadForPeerPassesNoThirdNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil)
-		o, err := g.FindObject(t.Context(), g.image.ID)
+		o, err := g.Resolver.FindObject(t.Context(), g.image.ID)
 		testkit.Must(t, err)
 		g.views[0].unmounted.Store(true)
-		if st, err := g.OpenForPeer(t.Context(), o, 0, 1); err == nil {
+		if st, err := g.Reader.OpenForPeer(t.Context(), o, 0, 1); err == nil {
 			st.Close()
 			t.Error("the node has opened the data without its store")
 		}

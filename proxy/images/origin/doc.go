@@ -1,9 +1,22 @@
 // Package origin reads the data of images from the image stores. It is below the cache: the cache asks it for the chunks that no
 // node has, and for the manifests that prove chunks. Package operations, above the cache, uploads, copies and deletes images.
 //
-// A read passes through these steps: FindLocation loads the record to which an object refers. ResolveLocation finds the store,
-// the size and the validator of a location. The last two come from the first request to the store, and the registry keeps them
-// (a pin). OpenRange then reads from the store.
+// The package has three parts. Each one uses only the parts below it in this list:
+//
+//   - Reader reads the data at a location (reader.go).
+//   - Resolver finds the location, with its size, version, hash and cache key (resolve.go).
+//   - Health judges stores, servers and objects (health.go, verdict.go).
+//
+// A download takes these steps to its first byte:
+//
+//  1. Resolver.FindCopies sorts the locations of the image, and resolves the first one (copies.go). The size and the
+//     validator come from the first request to the store, and the registry keeps them (a pin). The result names an
+//     object of the cache.
+//  2. If no cache has a chunk of this object, the owner of the chunk calls Reader.OpenRange (reader.go). The owner can
+//     be another node, so OpenRange resolves the object's location again.
+//  3. failover.open chooses a location, and the node that reads it (failover.go).
+//  4. An attempt opens the store, and reports the result to Health (attempt.go).
+//  5. The stream gives the data to the cache in pieces (stream.go).
 //
 // Copies, checks and repairs read past the cache, with ReadAll or Transfer (transfer.go). These reads and the further
 // parts of the writes share the memory for optional work (memory.go).

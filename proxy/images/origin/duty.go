@@ -17,7 +17,7 @@ const (
 )
 
 // DutyFor returns the duty of this node for a location.
-func (s *Source) DutyFor(ctx context.Context, l image.Location) (Duty, error) {
+func (s *Resolver) DutyFor(ctx context.Context, l image.Location) (Duty, error) {
 	switch near, err := s.IsNear(ctx, l); {
 	case err != nil:
 		return NoDuty, err
@@ -37,4 +37,6 @@ func (s *Source) DutyFor(ctx context.Context, l image.Location) (Duty, error) {
 }
 
 // IsFar reports whether a store belongs to another zone, or only other nodes have its credentials.
-func (s *Source) IsFar(st *Store) bool { return st.Recorded || st.Zone != "" && !s.isNearStore(st) }
+func (s *Resolver) IsFar(st *Store) bool {
+	return st.Recorded || st.Zone != "" && !s.cfg.isNearStore(st)
+}

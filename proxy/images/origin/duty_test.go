@@ -53,15 +53,15 @@ func TestNodeWorksOnlyOnStoresThatItReaches(t *testing.T) {
 			Near:     func(zone string) bool { return zone != "site" && !c.hypervisor },
 			HasNodes: func(context.Context, *Store) (bool, error) { return c.hasNodes, c.err },
 		})
-		if got, err := s.DutyFor(t.Context(), image.LocationIn("main", "mem://m/x")); got != c.want || !errors.Is(err, c.err) {
+		if got, err := s.Resolver.DutyFor(t.Context(), image.LocationIn("main", "mem://m/x")); got != c.want || !errors.Is(err, c.err) {
 			t.Errorf("%s: duty %d, %v", name, got, err)
 		}
-		if got, err := s.DutyFor(t.Context(), image.LocationIn("unknown", "mem://m/x")); got != NoDuty || err != nil {
+		if got, err := s.Resolver.DutyFor(t.Context(), image.LocationIn("unknown", "mem://m/x")); got != NoDuty || err != nil {
 			t.Errorf("%s: duty %d for an unknown store, %v", name, got, err)
 		}
-		r := s.Reach()
-		if s.IsFar(&c.store) != c.far || slices.Contains(r.Stores, "main") != c.cleans || (len(r.LocalStores) > 0) != c.store.Unshared {
-			t.Errorf("%s: far: %v, cleans %+v", name, s.IsFar(&c.store), r)
+		r := s.Resolver.Reach()
+		if s.Resolver.IsFar(&c.store) != c.far || slices.Contains(r.Stores, "main") != c.cleans || (len(r.LocalStores) > 0) != c.store.Unshared {
+			t.Errorf("%s: far: %v, cleans %+v", name, s.Resolver.IsFar(&c.store), r)
 		}
 		testkit.Must(t, s.Close(t.Context()))
 	}
@@ -90,7 +90,7 @@ func TestOthersReadOnlyAfterFaultOfSharedStore(t *testing.T) {
 	g := newGroup(t, nil)
 	for _, unshared := range []bool{false, true} {
 		for i, err := range []error{backends.ErrUnavailable, chunk.ErrNotFound, chunk.ErrChanged, chunk.ErrRange} {
-			if got := g.OthersMayRead(Resolved{Store: &Store{Unshared: unshared}}, err); got != (i == 0 && !unshared) {
+			if got := g.Reader.OthersMayRead(Resolved{Store: &Store{Unshared: unshared}}, err); got != (i == 0 && !unshared) {
 				t.Errorf("own folder: %v, %v: got %v", unshared, err, got)
 			}
 		}

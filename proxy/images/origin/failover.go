@@ -17,7 +17,7 @@ import (
 
 // failover holds the locations of one stream, and the order in which its goroutine tries them.
 type failover struct {
-	s       *Source
+	rd      *Reader
 	ctx     context.Context // of the stream
 	m       image.Image
 	o       chunk.Object
@@ -51,18 +51,20 @@ type candidate struct {
 	lastChance      bool // all locations have failed once
 }
 
-func (s *Source) newFailover(ctx context.Context, m image.Image, r Resolved, o chunk.Object, off, n int64, forPeer bool) *failover {
-	f := &failover{s: s, ctx: ctx, m: m, o: o, off: off, n: n, forPeer: forPeer, othersAdded: forPeer}
+func (rd *Reader) newFailover(
+	ctx context.Context, m image.Image, r Resolved, o chunk.Object, off, n int64, forPeer bool,
+) *failover {
+	f := &failover{rd: rd, ctx: ctx, m: m, o: o, off: off, n: n, forPeer: forPeer, othersAdded: forPeer}
 	first := candidate{Resolved: r, validator: r.Object.Validator}
 	if r.Object.Ref == o.Ref {
 		first.validator = o.Validator
 	}
-	if !forPeer && (s.hasJustFailed(r.LocationID) || s.isLastResort(r.Store) || s.isSilent(r.Store, r.Locator)) {
+	if !forPeer && (rd.health.hasJustFailed(r.LocationID) || rd.resolver.isLastResort(r.Store) ||
+		rd.health.isSilent(r.Store, r.Locator)) {
 		f.addOthers(r.LocationID)
 	}
 	f.queue = append(f.queue, first)
 	// All locations can have just failed, each one with another chunk.
-	//mutate:delete TestSecondAttemptAvoidsLocationOfWrongChunk
 	slices.SortStableFunc(f.queue, func(a, b candidate) int { return f.wrongSince(a).Compare(f.wrongSince(b)) })
 	return f
 }
@@ -75,7 +77,7 @@ type storedChunk struct {
 
 // wrongSince returns when a location has just sent a wrong first chunk of the stream, or the zero time.
 func (f *failover) wrongSince(c candidate) time.Time {
-	t, _ := f.s.wrongChunks.Peek(storedChunk{c.LocationID, f.s.cfg.Geometry.ChunkIndex(f.off)})
+	t, _ := f.rd.wrongChunks.Peek(storedChunk{c.LocationID, f.rd.geometry.ChunkIndex(f.off)})
 	if time.Since(t) > failedFor {
 		return time.Time{}
 	}
@@ -95,11 +97,11 @@ func (f *failover) findOthers(ctx context.Context, except int64) (others []candi
 	if !f.hasManifest() {
 		return nil, nil
 	}
-	for _, l := range f.s.sortLocations(f.m) {
+	for _, l := range f.rd.resolver.sortLocations(f.m) {
 		if l.ID == except {
 			continue
 		}
-		r, err := f.s.ResolveLocation(ctx, f.m, l)
+		r, err := f.rd.resolver.ResolveLocation(ctx, f.m, l)
 		switch {
 		case err != nil:
 			errs = append(errs, err)
@@ -113,7 +115,7 @@ func (f *failover) findOthers(ctx context.Context, except int64) (others []candi
 // hasManifest reports whether a manifest proves the chunks. Only an image with several locations needs it.
 func (f *failover) hasManifest() bool {
 	if !f.loaded && f.o.Key.IsContent() && len(f.m.Locations) > 1 {
-		f.verifier = f.s.newVerifier(f.ctx, f.o, f.off, f.n)
+		f.verifier = f.rd.newVerifier(f.ctx, f.o, f.off, f.n)
 	}
 	f.loaded = true
 	return f.verifier != nil
@@ -121,13 +123,13 @@ func (f *failover) hasManifest() bool {
 
 // hasOthers reports whether the stream could continue from another location.
 func (f *failover) hasOthers() bool {
-	return f.hasManifest() && len(f.s.stores.ByWeight(f.m)) > 1
+	return f.hasManifest() && len(f.rd.stores.ByWeight(f.m)) > 1
 }
 
 // isCacheFill reports whether the cache of this node compares the whole stream with a manifest. The cache asks for
 // whole chunks, and accepts no chunk of a content key without its digest.
 func (f *failover) isCacheFill() bool {
-	size, end := f.s.cfg.Geometry.ChunkSize, f.off+f.n
+	size, end := f.rd.geometry.ChunkSize, f.off+f.n
 	//mutate:replace TestOnlyCacheFillsWithManifestOmitConfirmation f.o.Key.IsContent() => true
 	return f.o.Key.IsContent() && !f.forPeer && f.off%size == 0 && (end%size == 0 || end == f.o.Size)
 }
@@ -142,11 +144,9 @@ func (f *failover) open(off, n int64) (io.ReadCloser, error) {
 			f.detour = detour{}
 		}
 		f.current, f.queue = f.queue[0], f.queue[1:]
-		//mutate:false TestReadAtPaceOfClientStaysInOwnFolder
 		if !chunk.NeedsDigests(f.ctx) && !f.current.Object.InOwnFolder {
 			return nil, chunk.ErrUnavailable // a stalled client would keep one of the store's max_streams
 		}
-		//mutate:false TestOtherLocationsAreReadBeforeRetries
 		f.current.noRetries = !f.current.lastChance && f.hasOthers()
 		f.current.compared = f.isCacheFill()
 		r, err := f.openAttempt(f.current, off, n)
@@ -161,7 +161,6 @@ func (f *failover) open(off, n int64) (io.ReadCloser, error) {
 
 // finalError sends the reader to the next home candidate if other nodes can read the store only as its owner.
 func (f *failover) finalError() error {
-	//mutate:false TestNodeOfEarlierVersionReadsAsOwner
 	if f.needsOwner && f.detour.failed == 0 {
 		return unresolved(f.last)
 	}
@@ -194,7 +193,7 @@ func (f *failover) addCandidates() bool {
 		for _, c := range f.changed {
 			ok := f.o.Key.IsContent()
 			if c.ignoreValidator = ok; !ok {
-				c, ok = f.s.acceptChanged(f.ctx, f.m, c)
+				c, ok = f.rd.resolver.acceptChanged(f.ctx, f.m, c)
 			}
 			if ok {
 				f.queue = append(f.queue, c)
@@ -244,7 +243,6 @@ func (f *failover) tryAgain() {
 // noteLocationFailure notes an error of this node's own read.
 func (f *failover) noteLocationFailure(err error) {
 	f.noteError(err)
-	//mutate:false TestOtherNodeReadsForSickNode/refuses
 	if !isAnswer(err) {
 		f.addDetours()
 	}
@@ -254,36 +252,27 @@ func (f *failover) noteLocationFailure(err error) {
 	case f.current.noRetries && (errors.Is(err, backends.ErrUnavailable) || errors.Is(err, io.ErrUnexpectedEOF)):
 		f.unavailable = append(f.unavailable, f.current)
 	}
-	if errors.Is(err, backends.ErrNotFound) && f.s.cfg.OnMissing != nil {
-		f.s.cfg.OnMissing(f.m.ID, f.current.LocationID)
+	if errors.Is(err, backends.ErrNotFound) && f.rd.onMissing != nil {
+		f.rd.onMissing(f.m.ID, f.current.LocationID)
 	}
-	f.s.tryLater(f.m, f.current, err)
-}
-
-// tryLater puts a location behind the others of its image for a while.
-func (s *Source) tryLater(m image.Image, c candidate, err error) {
-	isNew := !s.hasJustFailed(c.LocationID)
-	s.failures.Add(c.LocationID, time.Now().Add(failedFor))
-	if isNew && len(m.Locations) > 1 {
-		s.cfg.Log.Warn("a location of an image failed: the other locations are read first for some time", "image", m.ID, "location", c.LocationID, "store", c.Store.ID, "error", err)
-	}
+	f.rd.health.tryLater(f.m, f.current.Resolved, err)
 }
 
 // verify checks the stream's data, as the cache does. A location with a wrong chunk is tried last from now on.
 func (f *failover) verify(off int64, b []byte) {
 	if f.hasManifest() && chunk.NeedsDigests(f.ctx) && f.verifier.endsWrongChunk(off, b) {
-		f.s.wrongChunks.Add(storedChunk{f.current.LocationID, f.s.cfg.Geometry.ChunkIndex(off)}, time.Now())
-		f.s.tryLater(f.m, f.current, chunk.ErrCorrupt)
+		f.rd.wrongChunks.Add(storedChunk{f.current.LocationID, f.rd.geometry.ChunkIndex(off)}, time.Now())
+		f.rd.health.tryLater(f.m, f.current.Resolved, chunk.ErrCorrupt)
 	}
 }
 
 // openHere opens a location, unless its file is in the folder of another node.
-func (s *Source) openHere(ctx context.Context, c candidate, o chunk.Object, off, n int64) (io.ReadCloser, error) {
-	if c.Object.OriginNode != "" && c.Object.OriginNode != s.cfg.NodeID {
+func (rd *Reader) openHere(ctx context.Context, c candidate, o chunk.Object, off, n int64) (io.ReadCloser, error) {
+	if c.Object.OriginNode != "" && c.Object.OriginNode != rd.nodeID {
 		return nil, errOnOtherNode
 	}
 	r, err := c.open(ctx, o, off, n)
-	return r, s.missingHere(c.Store, err)
+	return r, rd.resolver.missingHere(c.Store, err)
 }
 
 // open reads with the validator. With ignoreValidator it also reads a file that was restored from a
@@ -309,15 +298,6 @@ func (c candidate) open(ctx context.Context, o chunk.Object, off, n int64) (io.R
 	return store.Open(ctx, c.Locator, validator, off, n)
 }
 
-// failedFor is the time for which a location that has failed is tried after the others. Without it, every chunk of an image
-// would begin with a request to the location that fails.
-const failedFor = 10 * time.Second
-
-func (s *Source) hasJustFailed(locationID int64) bool {
-	until, _ := s.failures.Get(locationID)
-	return time.Now().Before(until)
-}
-
 // verifier compares the chunks of a stream with the manifest of the object.
 type verifier struct {
 	geometry chunk.Geometry
@@ -330,12 +310,12 @@ type verifier struct {
 }
 
 // newVerifier loads the manifest of a range. It returns nil if a part of the manifest is missing.
-func (s *Source) newVerifier(ctx context.Context, o chunk.Object, off, n int64) *verifier {
-	g := s.cfg.Geometry
+func (rd *Reader) newVerifier(ctx context.Context, o chunk.Object, off, n int64) *verifier {
+	g := rd.geometry
 	v := &verifier{geometry: g, size: o.Size, segments: map[int]chunk.Segment{}, pos: -1}
 	total := g.ChunkCount(o.Size)
 	for i := g.ChunkIndex(off) / chunk.SegmentChunks; i <= g.ChunkIndex(off+n-1)/chunk.SegmentChunks; i++ {
-		seg, err := s.Segment(ctx, o.Key, i, total)
+		seg, err := rd.resolver.Segment(ctx, o.Key, i, total)
 		if err != nil || seg == nil || !seg.IsComplete() {
 			return nil
 		}

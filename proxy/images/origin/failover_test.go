@@ -62,16 +62,16 @@ func TestReadAtPaceOfClientStaysInOwnFolder(t *testing.T) {
 		heavy.Backend, heavy.Unshared, heavy.MemoryOnly = ownDisk{heavy.Backend}, true, true
 	})
 	m := p.twice(data, true)
-	d, err := p.FindCopies(t.Context(), m)
+	d, err := p.Resolver.FindCopies(t.Context(), m)
 	testkit.Must(t, err)
 	ctx := chunk.WithoutDigests(t.Context())
-	got, err := origintest.ReadObject(ctx, p.Source, d.Object, 0, d.Object.Size)
+	got, err := origintest.ReadObject(ctx, p.Reader, d.Object, 0, d.Object.Size)
 	if err != nil || !bytes.Equal(got, data) {
 		t.Fatalf("sound folder: %d bytes, %v", len(got), err)
 	}
 	p.heavy.ReadErr, p.heavy.ReadLimit = backends.ErrNotFound, 333
 	for _, when := range []string{"during the failure", "after the failure"} {
-		_, err = origintest.ReadObject(ctx, p.Source, d.Object, 0, d.Object.Size)
+		_, err = origintest.ReadObject(ctx, p.Reader, d.Object, 0, d.Object.Size)
 		if err == nil || p.light.Opens != 0 {
 			t.Errorf("%s: %v, the other store was opened %d times", when, err, p.light.Opens)
 		}
@@ -89,12 +89,12 @@ func TestReadWithoutManifestKeepsLocation(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := newPair(t, nil)
 			m := p.twice(data, false)
-			d, derr := p.FindCopies(t.Context(), m)
+			d, derr := p.Resolver.FindCopies(t.Context(), m)
 			if derr != nil || d.Object.Key.IsContent() {
 				t.Fatal(derr, d.Object.Key)
 			}
 			p.heavy.ReadErr, p.heavy.ReadLimit = err, 333
-			s, serr := p.OpenRange(t.Context(), d.Object, 0, -1)
+			s, serr := p.Reader.OpenRange(t.Context(), d.Object, 0, -1)
 			if serr != nil {
 				t.Fatal(serr)
 			}
@@ -113,7 +113,7 @@ func TestReadWithoutManifestKeepsLocation(t *testing.T) {
 func TestReadWithDamagedManifestKeepsLocation(t *testing.T) {
 	p := newPair(t, nil)
 	m := p.twice(backendtest.MakeData(1000), true)
-	d, err := p.FindCopies(t.Context(), m)
+	d, err := p.Resolver.FindCopies(t.Context(), m)
 	testkit.Must(t, err)
 	c, ok, err := p.reg.VerifiedContent(t.Context(), m.Locations[0].ID)
 	if err != nil || !ok {
@@ -121,7 +121,7 @@ func TestReadWithDamagedManifestKeepsLocation(t *testing.T) {
 	}
 	testkit.Must(t, p.reg.SaveContent(t.Context(), c, [][]byte{[]byte("damaged")}))
 	p.heavy.ReadErr = backends.ErrUnavailable
-	if s, err := p.OpenRange(t.Context(), d.Object, 0, -1); err == nil {
+	if s, err := p.Reader.OpenRange(t.Context(), d.Object, 0, -1); err == nil {
 		_, err = s.Next()
 		s.Close()
 		if err == nil {
@@ -145,11 +145,11 @@ func TestLocationWithOtherSizeOrBadDataIsNotRead(t *testing.T) {
 		},
 		"bad": func(p *pair, m image.Image) {
 			light := m.Locations[1]
-			if _, err := p.ResolveLocation(t.Context(), m, light); err != nil {
+			if _, err := p.Resolver.ResolveLocation(t.Context(), m, light); err != nil {
 				t.Fatal(err)
 			}
 			testkit.Must(t, p.reg.MarkCorrupt(t.Context(), light.ID))
-			p.Forget(light.ID)
+			p.Resolver.Forget(light.ID)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -174,7 +174,7 @@ func TestLocationWithWrongChunkIsReadLast(t *testing.T) {
 			p := newPair(t, nil)
 			m := p.twice(right, true)
 			p.heavy.CorruptAt = 700
-			d, err := p.FindCopies(t.Context(), m)
+			d, err := p.Resolver.FindCopies(t.Context(), m)
 			testkit.Must(t, err)
 			get := func(off, n int64) []byte {
 				got, err := p.stream(d.Object, off, n)
@@ -195,7 +195,7 @@ func TestLocationWithWrongChunkIsReadLast(t *testing.T) {
 func TestSecondAttemptAvoidsLocationOfWrongChunk(t *testing.T) {
 	data := backendtest.MakeData(1000)
 	p := newPair(t, nil)
-	d, err := p.FindCopies(t.Context(), p.twice(data, true))
+	d, err := p.Resolver.FindCopies(t.Context(), p.twice(data, true))
 	testkit.Must(t, err)
 	p.heavy.CorruptAt, p.light.CorruptAt = 100, 700
 	isRight := func(off int64) bool {
@@ -238,14 +238,14 @@ func TestFailedLocationIsReadAgainLater(t *testing.T) {
 func TestCancelledReadIsNotCountedAsFailure(t *testing.T) {
 	p := newPair(t, nil)
 	m := p.twice(backendtest.MakeData(1000), true)
-	d, err := p.FindCopies(t.Context(), m)
+	d, err := p.Resolver.FindCopies(t.Context(), m)
 	testkit.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
-	s, err := p.OpenRange(ctx, d.Object, 0, -1)
+	s, err := p.Reader.OpenRange(ctx, d.Object, 0, -1)
 	testkit.Must(t, err)
 	defer s.Close()
 	cancel()
-	if _, err := s.Next(); !errors.Is(err, context.Canceled) || p.light.Opens != 0 || p.hasJustFailed(m.Locations[0].ID) {
+	if _, err := s.Next(); !errors.Is(err, context.Canceled) || p.light.Opens != 0 || p.Health.hasJustFailed(m.Locations[0].ID) {
 		t.Errorf("%v, the light store was opened %d times", err, p.light.Opens)
 	}
 }
@@ -254,16 +254,16 @@ func TestCancelledReadIsNotCountedAsFailure(t *testing.T) {
 func TestCloseInterruptsChangeOfLocation(t *testing.T) {
 	p := newPair(t, nil)
 	m := p.twice(backendtest.MakeData(1000), true)
-	d, err := p.FindCopies(t.Context(), m)
+	d, err := p.Resolver.FindCopies(t.Context(), m)
 	testkit.Must(t, err)
 	p.heavy.ReadErr, p.heavy.ReadLimit = backends.ErrUnavailable, 10
-	s, err := p.OpenRange(t.Context(), d.Object, 0, -1)
+	s, err := p.Reader.OpenRange(t.Context(), d.Object, 0, -1)
 	testkit.Must(t, err)
 	held := make(chan struct{})
 	p.light.Store = nil // Open of the hanging store is used instead
 	hang := hanging{began: held}
-	p.stores.ByID("light").Backend = hang
-	p.Forget(m.Locations[1].ID)
+	p.Resolver.stores.ByID("light").Backend = hang
+	p.Resolver.Forget(m.Locations[1].ID)
 	done := make(chan error, 1)
 	go func() { _, err := s.Next(); done <- err }()
 	<-held
@@ -302,7 +302,7 @@ func TestUnhashedCopyUsesKeyOfImage(t *testing.T) {
 	if _, ok, err := p.reg.VerifiedContent(t.Context(), m.Locations[1].ID); ok || err != nil {
 		t.Fatal("the copy was hashed", err)
 	}
-	d, err := p.FindCopies(t.Context(), m, "light")
+	d, err := p.Resolver.FindCopies(t.Context(), m, "light")
 	if err != nil || d.Store.ID != "light" || !d.Object.Key.IsContent() {
 		t.Fatalf("%+v %v", d.Resolved, err)
 	}
@@ -339,12 +339,12 @@ func TestOtherLocationsAreReadBeforeRetries(t *testing.T) {
 			p := retried(t)
 			m := p.twice(data, true)
 			for _, l := range m.Locations { // send the first request to both stores
-				if _, err := p.ResolveLocation(t.Context(), m, l); err != nil {
+				if _, err := p.Resolver.ResolveLocation(t.Context(), m, l); err != nil {
 					t.Fatal(err)
 				}
 			}
 			c.fault(p)
-			d, err := p.FindCopies(t.Context(), m)
+			d, err := p.Resolver.FindCopies(t.Context(), m)
 			testkit.Must(t, err)
 			got, err := p.stream(d.Object, 0, -1)
 			if c.fails != (err != nil) || err == nil && !bytes.Equal(got, data) {
@@ -363,13 +363,13 @@ func TestRetriesBridgeShortFailureOfAllStores(t *testing.T) {
 	p := retried(t)
 	m := p.twice(data, true)
 	for _, l := range m.Locations {
-		if _, err := p.ResolveLocation(t.Context(), m, l); err != nil {
+		if _, err := p.Resolver.ResolveLocation(t.Context(), m, l); err != nil {
 			t.Fatal(err)
 		}
 	}
 	p.heavy.OpenErr, p.light.OpenErr = backends.ErrUnavailable, backends.ErrNotFound
 	p.heavy.OpenFailures = 3
-	d, err := p.FindCopies(t.Context(), m)
+	d, err := p.Resolver.FindCopies(t.Context(), m)
 	testkit.Must(t, err)
 	if got, err := p.stream(d.Object, 0, -1); err != nil || !bytes.Equal(got, data) || p.heavy.Opens != 4 || p.light.Opens != 1 {
 		t.Errorf("%d bytes, %v; the stores were opened %d and %d times", len(got), err, p.heavy.Opens, p.light.Opens)
@@ -389,7 +389,7 @@ func TestOtherLocationsAreAskedBeforeRetries(t *testing.T) {
 			p := retried(t)
 			m := p.twice(backendtest.MakeData(1000), false)
 			p.heavy.StatErr, p.light.StatErr = backends.ErrUnavailable, c.light
-			if _, err := p.FindCopies(t.Context(), m); (err == nil) != (c.light == nil) {
+			if _, err := p.Resolver.FindCopies(t.Context(), m); (err == nil) != (c.light == nil) {
 				t.Error(err)
 			}
 			if p.heavy.Stats != c.heavy || p.light.Stats != c.other {

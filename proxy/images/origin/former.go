@@ -13,7 +13,7 @@ var ErrFormerFileGone = image.Errorf(image.Gone, "The image was converted to a r
 
 // BeforeConversion returns a converted image as it was with its former file, for downloads that have begun with that file.
 // The stores keep the file for some time; see registry.ReplacedDataAge.
-func (s *Source) BeforeConversion(ctx context.Context, m image.Image) (image.Image, error) {
+func (s *Resolver) BeforeConversion(ctx context.Context, m image.Image) (image.Image, error) {
 	replaced, err := s.cfg.Registry.ReplacedLocations(ctx, m.ID)
 	if err != nil {
 		return m, err
@@ -41,7 +41,7 @@ func (s *Source) BeforeConversion(ctx context.Context, m image.Image) (image.Ima
 
 // findReplaced resolves an object that the image had when a download began. Any node may have to read it, also one that has
 // never seen the former record.
-func (s *Source) findReplaced(ctx context.Context, m image.Image, o chunk.Object) (r Resolved, ok bool, err error) {
+func (s *Resolver) findReplaced(ctx context.Context, m image.Image, o chunk.Object) (r Resolved, ok bool, err error) {
 	_, id, err := parseRef(o.Ref)
 	if err != nil {
 		return r, false, err

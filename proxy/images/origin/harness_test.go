@@ -26,15 +26,15 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // geometry is small, so that a few hundred bytes are several chunks.
 var geometry = chunk.Geometry{ChunkSize: 64, ChunksPerExtent: 2}
 
-// bench is a Source with a registry on SQLite and a store in memory.
+// bench has the Parts with a registry on SQLite and a store in memory.
 type bench struct {
-	*Source
+	*Parts
 	t     *testing.T
 	reg   registry.Registry
 	store *mem.Store
 }
 
-// settings are the configurations of a Source and of its stores.
+// settings are the configurations of the Parts and of the stores.
 type settings struct {
 	Config
 	Stores []Store
@@ -54,7 +54,7 @@ func newBench(t *testing.T, change func(*settings)) *bench {
 	if c.Config.Stores, err = NewStores(c.Stores, c.Stores[0].ID, false); err != nil {
 		t.Fatal(err)
 	}
-	b.Source = New(c.Config)
+	b.Parts = New(c.Config)
 	t.Cleanup(func() {
 		if err := b.Close(context.Background()); err != nil {
 			t.Error(err)
@@ -71,7 +71,7 @@ func (b *bench) foreign(data []byte, change func(*image.Image)) image.Image {
 // hash saves the hash and the manifest of the first location, as an upload does.
 func (b *bench) hash(m image.Image, data []byte) {
 	b.t.Helper()
-	if _, err := b.ResolveLocation(b.t.Context(), m, m.Locations[0]); err != nil { // pins the location
+	if _, err := b.Resolver.ResolveLocation(b.t.Context(), m, m.Locations[0]); err != nil { // pins the location
 		b.t.Fatal(err)
 	}
 	count := geometry.ChunkCount(int64(len(data)))
@@ -87,12 +87,12 @@ func (b *bench) hash(m image.Image, data []byte) {
 	c := registry.VerifiedContent{LocationID: m.Locations[0].ID, Algo: "sha512", Hash: sha(data), Size: int64(len(data))}
 	c.Key = string(chunk.ContentKey(c.Algo, c.Hash, c.Size, ""))
 	testkit.Must(b.t, b.reg.SaveContent(b.t.Context(), c, [][]byte{manifest.AppendChecksum()}))
-	b.ContentSaved(c)
+	b.Resolver.ContentSaved(c)
 }
 
 // read reads an image as a download does, but without a cache.
 func (b *bench) read(m image.Image) ([]byte, error) {
-	c, err := b.FindCopies(b.t.Context(), m)
+	c, err := b.Resolver.FindCopies(b.t.Context(), m)
 	for err == nil {
 		data, readErr := b.stream(c.Object, 0, -1)
 		if readErr == nil {
@@ -104,7 +104,7 @@ func (b *bench) read(m image.Image) ([]byte, error) {
 }
 
 func (b *bench) stream(o chunk.Object, off, n int64) (data []byte, err error) {
-	s, err := b.OpenRange(b.t.Context(), o, off, n)
+	s, err := b.Reader.OpenRange(b.t.Context(), o, off, n)
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +128,7 @@ func (b *bench) record(id string) image.Image {
 	return m
 }
 
-// pair is a Source with two stores. It prefers the heavy one.
+// pair has the Parts with two stores. It prefers the heavy one.
 type pair struct {
 	*bench
 	heavy, light *origintest.FlakyStore

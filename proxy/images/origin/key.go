@@ -16,7 +16,7 @@ import (
 
 // contentKey returns the cache key of hashed data. If images don't share cache space, or only within a project, it
 // also has the image or the project. The manifest is the same for all these keys.
-func (s *Source) contentKey(m image.Image, l image.Location, c registry.VerifiedContent, validator string) chunk.Key {
+func (s *Resolver) contentKey(m image.Image, l image.Location, c registry.VerifiedContent, validator string) chunk.Key {
 	owner := ""
 	switch s.cfg.Share {
 	case "project":
@@ -42,7 +42,7 @@ func manifestKey(k chunk.Key) string {
 	return strings.Join(parts[:min(len(parts), 4)], ":")
 }
 
-func (s *Source) privateKey(m image.Image, l image.Location, size int64, validator string) chunk.Key {
+func (s *Resolver) privateKey(m image.Image, l image.Location, size int64, validator string) chunk.Key {
 	return chunk.PrivateKey(s.cfg.Secret, m.ID, l.ID, withoutUserinfo(l.URL.Reveal()), size, validator)
 }
 

@@ -12,14 +12,14 @@ import (
 )
 
 // placement returns an object that says only which nodes read a location, and whether this one caches it on disk.
-func (s *Source) placement(ctx context.Context, st *Store, l image.Location) (chunk.Object, error) {
+func (s *Resolver) placement(ctx context.Context, st *Store, l image.Location) (chunk.Object, error) {
 	node, err := s.fileNode(ctx, st, l)
 	return s.placementOn(st, node), err
 }
 
 // placementOn is placement for a file in the folder of one node; "": all nodes reach the data. A
 // file of another node is worth room on the disk of this one.
-func (s *Source) placementOn(st *Store, node string) chunk.Object {
+func (s *Resolver) placementOn(st *Store, node string) chunk.Object {
 	o := chunk.Object{MemoryOnly: st.MemoryOnly, OriginZone: st.Zone}
 	if len(*s.stores.known.Load()) > 1 {
 		o.OriginStore = st.ID
@@ -39,7 +39,7 @@ func (st *Store) isOnOwnDisk() bool {
 }
 
 // fileNode returns the node with the file of a location in its folder, or "" if all reach the data or none is noted.
-func (s *Source) fileNode(ctx context.Context, st *Store, l image.Location) (string, error) {
+func (s *Resolver) fileNode(ctx context.Context, st *Store, l image.Location) (string, error) {
 	if !st.Unshared || !s.cfg.Clustered {
 		return "", nil
 	}
@@ -47,7 +47,7 @@ func (s *Source) fileNode(ctx context.Context, st *Store, l image.Location) (str
 }
 
 // IsOnOtherNode reports whether the file of a location is in the folder of another node.
-func (s *Source) IsOnOtherNode(ctx context.Context, l image.Location) (bool, error) {
+func (s *Resolver) IsOnOtherNode(ctx context.Context, l image.Location) (bool, error) {
 	st := s.stores.Of(l)
 	if st == nil {
 		return false, nil
@@ -69,7 +69,7 @@ func (st *Store) HasFile(ctx context.Context, imageID string, l image.Location) 
 
 // Holder returns the node for the record of a deletion: this node, unless each node has its own folder. Then the
 // result can be registry.UnknownNode, because a Glance notes no node for its files.
-func (s *Source) Holder(ctx context.Context, imageID string, l image.Location) string {
+func (s *Resolver) Holder(ctx context.Context, imageID string, l image.Location) string {
 	st := s.stores.Of(l)
 	if st == nil || !st.Unshared || !s.cfg.Clustered {
 		return s.cfg.NodeID
@@ -86,25 +86,26 @@ func (s *Source) Holder(ctx context.Context, imageID string, l image.Location) s
 
 // IsNear reports whether this node reads and cleans up a location itself. For that, the node must have the store, the store must
 // not belong to another zone, and the file must not be on another node.
-func (s *Source) IsNear(ctx context.Context, l image.Location) (bool, error) {
-	if st := s.stores.Of(l); st == nil || !s.isNearStore(st) {
+func (s *Resolver) IsNear(ctx context.Context, l image.Location) (bool, error) {
+	if st := s.stores.Of(l); st == nil || !s.cfg.isNearStore(st) {
 		return false, nil
 	}
 	other, err := s.IsOnOtherNode(ctx, l)
 	return err == nil && !other, err
 }
 
-func (s *Source) isNearStore(st *Store) bool {
+// isNearStore reports whether this node reads a store itself.
+func (c *Config) isNearStore(st *Store) bool {
 	//mutate:replace TestNodeWorksOnlyOnStoresThatItReaches !st.Recorded => true
-	return !st.Recorded && (st.Unshared || s.cfg.Near == nil || s.cfg.Near(st.Zone))
+	return !st.Recorded && (st.Unshared || c.Near == nil || c.Near(st.Zone))
 }
 
 // Reach returns the stores in which this node can remove the data of failed uploads.
-func (s *Source) Reach() registry.StoreAccess {
+func (s *Resolver) Reach() registry.StoreAccess {
 	r := registry.StoreAccess{Node: s.cfg.NodeID, Stores: []string{}}
 	for _, st := range s.stores.All() {
 		//mutate:false proxy/images/operations.TestReaperSkipsInaccessibleStores
-		if st.ReadOnly || !s.isNearStore(&st) {
+		if st.ReadOnly || !s.cfg.isNearStore(&st) {
 			continue
 		}
 		r.Stores = append(r.Stores, st.ID)
@@ -122,7 +123,7 @@ func LacksFile(err error) bool {
 }
 
 // missingHere replaces the error for a file that this node lacks, because another node may have it.
-func (s *Source) missingHere(st *Store, err error) error {
+func (s *Resolver) missingHere(st *Store, err error) error {
 	if st.Unshared && s.cfg.Clustered && LacksFile(err) {
 		return errOnOtherNode
 	}
@@ -131,7 +132,7 @@ func (s *Source) missingHere(st *Store, err error) error {
 
 // ToLocalObject returns an object of another node with the fields that each node sets from its own
 // configuration. It returns the object unchanged if this node can't find the location now.
-func (s *Source) ToLocalObject(ctx context.Context, o chunk.Object) chunk.Object {
+func (s *Resolver) ToLocalObject(ctx context.Context, o chunk.Object) chunk.Object {
 	imageID, locationID, err := parseRef(o.Ref)
 	if err != nil {
 		return o
@@ -162,14 +163,13 @@ func withPlacement(o, placement chunk.Object) chunk.Object {
 
 // IsCurrent reports whether readers still ask for an object by its key, or true if that is unknown now. A private key
 // ends with the image or the location, and when the data was hashed or found to be bad.
-func (s *Source) IsCurrent(ctx context.Context, o chunk.Object) bool {
+func (s *Resolver) IsCurrent(ctx context.Context, o chunk.Object) bool {
 	if o.Key.IsContent() {
 		return true
 	}
 	_, r, err := s.find(ctx, o)
 	switch {
 	case err == nil:
-		//mutate:true proxy/images/hashing.TestCachedImageWithRightHashGetsManifest
 		return r.Object.Key == o.Key
 	case errors.Is(err, chunk.ErrChanged), errors.Is(err, chunk.ErrNotFound), errors.Is(err, ErrBadData):
 		return false

@@ -14,7 +14,7 @@ var errLostManifest = fmt.Errorf("the registry has no manifest for the data: %w"
 
 // Segment returns a part of the manifest of an object. The cache compares chunks with it. The result is nil only for
 // a private key, which has no manifest. The error is chunk.ErrCorrupt if the manifest is damaged or lost.
-func (s *Source) Segment(ctx context.Context, key chunk.Key, seg, count int) (chunk.Segment, error) {
+func (s *Resolver) Segment(ctx context.Context, key chunk.Key, seg, count int) (chunk.Segment, error) {
 	manifest := manifestKey(key)
 	if manifest == "" {
 		return nil, nil
@@ -38,23 +38,23 @@ func (s *Source) Segment(ctx context.Context, key chunk.Key, seg, count int) (ch
 	return digests, nil
 }
 
-func (s *Source) noteDamagedManifest(manifest string, err error) {
+func (s *Resolver) noteDamagedManifest(manifest string, err error) {
 	if _, known := s.damagedManifests.LoadOrStore(manifest, true); !known {
 		s.cfg.Log.Error("a manifest in the registry is damaged: it is replaced when all chunks have been read",
 			"key", manifest, "error", err)
 	}
 }
 
-// LoadManifest brings the manifest of an object into the cache. Its errors are those of Source.Segment.
+// LoadManifest brings the manifest of an object into the cache. Its errors are those of Resolver.Segment.
 type LoadManifest func(ctx context.Context, o chunk.Object) error
 
 // SetLoadManifest comes before the first read through a cache. A location is then resolved together with its manifest,
 // so that an image in use stays readable during an outage. If the manifest is damaged or lost, the data gets its private
 // key until it is hashed again: images share only chunks that can be checked.
-func (s *Source) SetLoadManifest(load LoadManifest) { s.loadManifest = load }
+func (s *Resolver) SetLoadManifest(load LoadManifest) { s.loadManifest = load }
 
 // canCheck reports whether the manifest of a hashed location is complete. The error says that this is unknown now.
-func (s *Source) canCheck(ctx context.Context, o chunk.Object) (bool, error) {
+func (s *Resolver) canCheck(ctx context.Context, o chunk.Object) (bool, error) {
 	if s.loadManifest == nil {
 		return true, nil
 	}
@@ -68,7 +68,7 @@ func (s *Source) canCheck(ctx context.Context, o chunk.Object) (bool, error) {
 
 // HashedKey returns the content key of an object's data. For a private key, it is the key that the data had before its
 // manifest was lost, or else "".
-func (s *Source) HashedKey(o chunk.Object) chunk.Key {
+func (s *Resolver) HashedKey(o chunk.Object) chunk.Key {
 	if o.Key.IsContent() {
 		return o.Key
 	}
@@ -80,7 +80,7 @@ func (s *Source) HashedKey(o chunk.Object) chunk.Key {
 }
 
 // LacksManifest reports whether an object has no manifest, or a damaged one.
-func (s *Source) LacksManifest(k chunk.Key) bool {
+func (s *Resolver) LacksManifest(k chunk.Key) bool {
 	if !k.IsContent() {
 		return true
 	}
@@ -89,7 +89,7 @@ func (s *Source) LacksManifest(k chunk.Key) bool {
 }
 
 // ContentSaved is called after the registry has the hash and the manifest of a location, which change its cache key.
-func (s *Source) ContentSaved(c registry.VerifiedContent) {
+func (s *Resolver) ContentSaved(c registry.VerifiedContent) {
 	s.damagedManifests.Delete(c.Key)
 	s.Forget(c.LocationID)
 }

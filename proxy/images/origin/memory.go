@@ -23,23 +23,23 @@ func (noBuffers) Lend() chunk.Buffer { return nil }
 func (noBuffers) LendQuota() int     { return 0 }
 
 // SetBuffers comes before the first read. Without it, each transfer has one request at a time.
-func (s *Source) SetBuffers(b Buffers) { s.buffers = b }
+func (rd *Reader) SetBuffers(b Buffers) { rd.buffers = b }
 
 // LendParts lets w send several parts at the same time, while no download of this node waits for the same store.
-func (s *Source) LendParts(st *Store, w backends.PartWriter) {
-	downloads := s.accessOf(st, w.Locator().AsOwn())
+func (rd *Reader) LendParts(st *Store, w backends.PartWriter) {
+	downloads := rd.health.accessOf(st, w.Locator().AsOwn())
 	w.BorrowFrom(func() chunk.Buffer {
 		if downloads.isAwaited() {
 			return nil
 		}
-		return s.buffers.Lend()
+		return rd.buffers.Lend()
 	})
 }
 
 // ReservePart waits until a command has room for the memory that a writer allocates for its own part. Call it before
 // the first read, because a waiting copy must hold no buffers. A node limits the number of its copies instead.
-func (s *Source) ReservePart(ctx context.Context, size int64) (release func(), err error) {
-	if m, ok := s.buffers.(*commandMemory); ok {
+func (rd *Reader) ReservePart(ctx context.Context, size int64) (release func(), err error) {
+	if m, ok := rd.buffers.(*commandMemory); ok {
 		return m.reserve(ctx, size)
 	}
 	return func() {}, nil

@@ -4,16 +4,15 @@ import (
 	"cmp"
 	"slices"
 
-	"glimpse/backends"
 	"glimpse/registry/image"
 )
 
 // InReadOrder returns the readable locations in the order in which this node reads them. Callers of the API see another order,
 // which is the same on all nodes; see Stores.ByWeight.
-func (s *Source) InReadOrder(m image.Image) []image.Location { return s.sortLocations(m) }
+func (s *Resolver) InReadOrder(m image.Image) []image.Location { return s.sortLocations(m) }
 
 // sortLocations sorts locations for reading: preferred stores, then by distance and weight, and last those that have just failed.
-func (s *Source) sortLocations(m image.Image, prefer ...string) []image.Location {
+func (s *Resolver) sortLocations(m image.Image, prefer ...string) []image.Location {
 	list := s.stores.ByWeight(m)
 	rank := func(l image.Location) int {
 		st := s.stores.Of(l)
@@ -28,22 +27,13 @@ func (s *Source) sortLocations(m image.Image, prefer ...string) []image.Location
 	slices.SortStableFunc(list, func(a, b image.Location) int { return cmp.Compare(rank(a), rank(b)) })
 	var failed []image.Location
 	list = slices.DeleteFunc(list, func(l image.Location) bool {
-		if s.hasJustFailed(l.ID) || len(m.Locations) > 1 && s.isSilent(s.stores.Of(l), Locator(m.ID, l)) {
+		if s.health.hasJustFailed(l.ID) || len(m.Locations) > 1 && s.health.isSilent(s.stores.Of(l), Locator(m.ID, l)) {
 			failed = append(failed, l)
 			return true
 		}
 		return false
 	})
 	return append(list, failed...)
-}
-
-// isSilent reports whether a location would make a read wait, because its store answers neither this node nor another one. st may be nil.
-func (s *Source) isSilent(st *Store, at backends.Locator) bool {
-	if st == nil {
-		return false
-	}
-	f := s.faultOf(st, at)
-	return f.cause == Silent && !s.isDetoured(f)
 }
 
 // The distances of stores.
@@ -53,7 +43,7 @@ const (
 	absentZone // no node of the zone runs, so the site may be cut off
 )
 
-func (s *Source) distance(st *Store) int {
+func (s *Resolver) distance(st *Store) int {
 	switch {
 	case st.Zone == "" || s.cfg.Near == nil:
 		return otherZone
@@ -67,6 +57,6 @@ func (s *Source) distance(st *Store) int {
 
 // isLastResort reports whether a store has running nodes in another zone. The cache asks this node for its data only after these
 // nodes have failed.
-func (s *Source) isLastResort(st *Store) bool {
+func (s *Resolver) isLastResort(st *Store) bool {
 	return st.Zone != "" && s.cfg.IsZoneRunning != nil && s.cfg.Near != nil && !st.Unshared && s.distance(st) == otherZone
 }

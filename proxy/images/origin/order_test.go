@@ -27,11 +27,11 @@ func TestReadsTakeStoresOfOwnZoneFirst(t *testing.T) {
 	} {
 		p := newSites(t, c.zone, c.absent)
 		m := p.twice([]byte("data"), true)
-		copies, err := p.FindCopies(t.Context(), m, c.prefer)
+		copies, err := p.Resolver.FindCopies(t.Context(), m, c.prefer)
 		if testkit.Must(t, err); copies.Store.ID != c.want {
 			t.Errorf("%+v: the node reads %s", c, copies.Store.ID)
 		}
-		if first := p.stores.NameOf(p.stores.ForCallers(m).Locations[0]); first != "heavy" {
+		if first := p.Resolver.stores.NameOf(p.Resolver.stores.ForCallers(m).Locations[0]); first != "heavy" {
 			t.Errorf("%+v: callers see %s first", c, first)
 		}
 	}
@@ -39,7 +39,7 @@ func TestReadsTakeStoresOfOwnZoneFirst(t *testing.T) {
 
 func TestCopyOfAnotherZoneReplacesFailedZone(t *testing.T) {
 	p := newSites(t, "other", "")
-	copies, err := p.FindCopies(t.Context(), p.twice([]byte("data"), true))
+	copies, err := p.Resolver.FindCopies(t.Context(), p.twice([]byte("data"), true))
 	testkit.Must(t, err)
 	if err := copies.Next(t.Context(), chunk.ErrUnavailable); err != nil || copies.Object.OriginZone != "site" {
 		t.Errorf("after a failure of the centre: %q, %v", copies.Object.OriginZone, err)
@@ -50,12 +50,12 @@ func TestNodeWithoutCredentialsLeavesReadsToOthers(t *testing.T) {
 	owner := newBench(t, nil)
 	m := owner.foreign([]byte("data"), nil)
 	other := newBench(t, func(c *settings) { c.Registry, c.Images, c.Stores[0].ID = owner.reg, owner.reg, "own" })
-	other.stores.SetRecorded([]*Store{{ID: "main", Zone: "site", Recorded: true, Backend: backends.Absent(backends.Caps{})}})
-	if _, err := other.Stat(t.Context(), chunk.Object{Ref: objectRef(m.ID, m.Locations[0].ID)}); !errors.Is(err, chunk.ErrUnresolved) {
+	other.Resolver.stores.SetRecorded([]*Store{{ID: "main", Zone: "site", Recorded: true, Backend: backends.Absent(backends.Caps{})}})
+	if _, err := other.Resolver.Stat(t.Context(), chunk.Object{Ref: objectRef(m.ID, m.Locations[0].ID)}); !errors.Is(err, chunk.ErrUnresolved) {
 		t.Errorf("as the coordinator: %v", err)
 	}
 	owner.hash(m, []byte("data"))
-	r, err := other.Resolve(t.Context(), m)
+	r, err := other.Resolver.Resolve(t.Context(), m)
 	if testkit.Must(t, err); r.Object.OriginZone != "site" {
 		t.Errorf("the zone is %q", r.Object.OriginZone)
 	}

@@ -24,9 +24,9 @@ func TestCopyWithOtherContentKeyIsRefused(t *testing.T) {
 		p.hash(second, []byte(data))
 		p.hash(m, []byte("data"))
 
-		first, err := p.Resolve(t.Context(), m)
+		first, err := p.Resolver.Resolve(t.Context(), m)
 		testkit.Must(t, err)
-		copies, err := p.OtherCopies(t.Context(), first.Object)
+		copies, err := p.Reader.OtherCopies(t.Context(), first.Object)
 		if err != nil || len(copies) != 1 {
 			t.Fatalf("%q: the copies are %+v: %v", data, copies, err)
 		}

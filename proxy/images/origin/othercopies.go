@@ -8,24 +8,24 @@ import (
 	"glimpse/registry/image"
 )
 
-var _ chunk.CopyFinder = (*Source)(nil)
+var _ chunk.CopyFinder = (*Reader)(nil)
 
 // OtherCopies returns the copies from which the cache may read an object if its own store delivers too little, in read order.
 // A copy in this zone is not among them: readers have taken that copy first, unless it fails or the client prefers another one.
 // The usual case needs no database, because the database may be behind the link that the slow transfer fills.
-func (s *Source) OtherCopies(ctx context.Context, o chunk.Object) (copies []chunk.StoredCopy, err error) {
+func (rd *Reader) OtherCopies(ctx context.Context, o chunk.Object) (copies []chunk.StoredCopy, err error) {
 	//mutate:false TestOnlyProvenCopiesOfOtherZonesReplaceSource
 	if !o.Key.IsContent() {
 		return nil, nil
 	}
-	m, first, err := s.recallLocations(ctx, o)
+	m, first, err := rd.resolver.recallLocations(ctx, o)
 	if err != nil || first == nil {
 		return nil, err
 	}
-	for _, l := range s.sortLocations(m) {
-		if st := s.stores.Of(l); st != nil && st.ID != first.ID && s.distance(st) == otherZone {
+	for _, l := range rd.resolver.sortLocations(m) {
+		if st := rd.stores.Of(l); st != nil && st.ID != first.ID && rd.resolver.distance(st) == otherZone {
 			resolve := func(ctx context.Context) (chunk.Object, error) {
-				return s.sameDataAt(ctx, o, st, objectRef(m.ID, l.ID))
+				return rd.resolver.sameDataAt(ctx, o, st, objectRef(m.ID, l.ID))
 			}
 			copies = append(copies, chunk.StoredCopy{Store: st.ID, IsLighter: st.Weight < first.Weight, Resolve: resolve})
 		}
@@ -34,7 +34,7 @@ func (s *Source) OtherCopies(ctx context.Context, o chunk.Object) (copies []chun
 }
 
 // StoreOf returns the id of the store from which this node has lately read an object, or "". It does no I/O.
-func (s *Source) StoreOf(o chunk.Object) string {
+func (s *Resolver) StoreOf(o chunk.Object) string {
 	imageID, locationID, _ := parseRef(o.Ref) // after an error, the memory has nothing
 	if r, _, known := s.recall(imageID, locationID); known && r.Store != nil {
 		return r.Store.ID
@@ -43,7 +43,7 @@ func (s *Source) StoreOf(o chunk.Object) string {
 }
 
 // recallLocations returns at least the id and the locations of an object's image, and the object's store.
-func (s *Source) recallLocations(ctx context.Context, o chunk.Object) (image.Image, *Store, error) {
+func (s *Resolver) recallLocations(ctx context.Context, o chunk.Object) (image.Image, *Store, error) {
 	imageID, locationID, _ := parseRef(o.Ref) // FindLocation reports the error
 	r, fresh, known := s.recall(imageID, locationID)
 	if known = known && r.siblings != nil; known {
@@ -61,7 +61,7 @@ func (s *Source) recallLocations(ctx context.Context, o chunk.Object) (image.Ima
 
 // sameDataAt returns an object for another location. The node that reads the store refuses the object if the location has
 // another key, and the manifest replaces the validator.
-func (s *Source) sameDataAt(ctx context.Context, o chunk.Object, st *Store, ref string) (chunk.Object, error) {
+func (s *Resolver) sameDataAt(ctx context.Context, o chunk.Object, st *Store, ref string) (chunk.Object, error) {
 	other := s.placementOn(st, "")
 	other.Key, other.Size, other.Ref = o.Key, o.Size, ref
 	if !st.Unshared && s.cfg.Share != "off" { // otherwise only the database knows the node or the key

@@ -21,9 +21,9 @@ func TestOnlyProvenCopiesOfOtherZonesReplaceSource(t *testing.T) {
 		{"site", "", "heavy", true, ""},
 	} {
 		p := newSites(t, c.zone, c.absent)
-		first, err := p.Resolve(t.Context(), p.twice([]byte("data"), c.hashed), c.first)
+		first, err := p.Resolver.Resolve(t.Context(), p.twice([]byte("data"), c.hashed), c.first)
 		testkit.Must(t, err)
-		copies, err := p.OtherCopies(t.Context(), first.Object)
+		copies, err := p.Reader.OtherCopies(t.Context(), first.Object)
 		testkit.Must(t, err)
 		got := ""
 		for _, other := range copies {
@@ -49,17 +49,17 @@ func (absentImages) Get(context.Context, string) (image.Image, error) {
 func TestOtherCopyIsFoundWithoutDatabase(t *testing.T) {
 	for _, share := range []string{"verified", "off"} {
 		p := newPair(t, func(c *settings) { c.Share = share })
-		first, err := p.Resolve(t.Context(), p.twice([]byte("data"), true))
+		first, err := p.Resolver.Resolve(t.Context(), p.twice([]byte("data"), true))
 		testkit.Must(t, err)
-		images := p.Source.cfg.Images
-		p.Source.cfg.Images = absentImages{}
-		copies, err := p.OtherCopies(t.Context(), first.Object)
+		images := p.Resolver.cfg.Images
+		p.Resolver.cfg.Images = absentImages{}
+		copies, err := p.Reader.OtherCopies(t.Context(), first.Object)
 		if testkit.Must(t, err); share == "off" { // each location has its own key
-			p.Source.cfg.Images = images
+			p.Resolver.cfg.Images = images
 		}
 		other, err := copies[0].Resolve(t.Context())
 		testkit.Must(t, err)
-		p.Source.cfg.Images = images
+		p.Resolver.cfg.Images = images
 		if data, err := p.stream(other, 0, -1); string(data) != "data" || p.heavy.Opens > 0 {
 			t.Errorf("%s: %q, %v after %d reads of the first store", share, data, err, p.heavy.Opens)
 		}

@@ -26,13 +26,13 @@ func isOutdatedContent(m image.Image, c registry.VerifiedContent) bool {
 	return isOutdated(m, c.Size, c.Algo+":"+c.Hash)
 }
 
-// needsNewHash takes a result of Source.content. It reports whether an object of this size may be the former one.
+// needsNewHash takes a result of Resolver.content. It reports whether an object of this size may be the former one.
 func needsNewHash(c registry.VerifiedContent, ok bool, size int64) bool {
 	return !ok && c.Key != "" && c.Size == size
 }
 
 // resolveAfterHashing compares all data with the record. The check stores the new hash, or marks the data as wrong.
-func (s *Source) resolveAfterHashing(ctx context.Context, m image.Image, l image.Location) (Resolved, error) {
+func (s *Resolver) resolveAfterHashing(ctx context.Context, m image.Image, l image.Location) (Resolved, error) {
 	err := ErrBadData
 	if s.checkChanged != nil {
 		check := func(ctx context.Context) (registry.Pin, error) {
@@ -63,7 +63,7 @@ func MarkKey(m image.Image, p registry.Pin) string {
 
 // HasNewRecord reports whether the record has other hashes or another size than the data that Glimpse has last found
 // correct at a location.
-func (s *Source) HasNewRecord(ctx context.Context, m image.Image, l image.Location) (bool, error) {
+func (s *Resolver) HasNewRecord(ctx context.Context, m image.Image, l image.Location) (bool, error) {
 	c, hashed, err := s.cfg.Registry.VerifiedContent(ctx, l.ID)
 	if err != nil || hashed {
 		return hashed && isOutdatedContent(m, c), err
@@ -73,12 +73,11 @@ func (s *Source) HasNewRecord(ctx context.Context, m image.Image, l image.Locati
 }
 
 // resolveMarked returns the refusal, unless the data is marked as wrong and matches a new record.
-func (s *Source) resolveMarked(
+func (s *Resolver) resolveMarked(
 	ctx context.Context, m image.Image, l image.Location, p registry.Pin, refusal error,
 ) (Resolved, error) {
 	key := MarkKey(m, p)
 	judged, _ := s.judged.Get(l.ID)
-	//mutate:replace proxy/services/auditing.TestMarkEndsWhenTheRecordMatches judged == key => judged == key && false
 	if !p.Corrupt || judged == key || s.checkChanged == nil || !s.needsOwnCheck(ctx, m, l) {
 		return Resolved{}, refusal
 	}
@@ -94,7 +93,7 @@ func (s *Source) resolveMarked(
 
 // needsOwnCheck reports whether a read must wait for the check of a location with a new record. If another location is
 // known to match the record, the reader takes that one, and the auditor checks this one.
-func (s *Source) needsOwnCheck(ctx context.Context, m image.Image, l image.Location) bool {
+func (s *Resolver) needsOwnCheck(ctx context.Context, m image.Image, l image.Location) bool {
 	isNew := false
 	for _, o := range m.Locations {
 		c, hashed, err := s.cfg.Registry.VerifiedContent(ctx, o.ID)

@@ -20,7 +20,7 @@ func TestOwnFolderWithLimitsHasNoFastPath(t *testing.T) {
 			st := &c.Stores[1]
 			st.Backend, st.Unshared, st.MemoryOnly, st.Limited = ownDisk{st.Backend}, true, true, isLimited
 		})
-		d, err := p.FindCopies(t.Context(), p.twice([]byte("data"), true))
+		d, err := p.Resolver.FindCopies(t.Context(), p.twice([]byte("data"), true))
 		testkit.Must(t, err)
 		if d.Object.InOwnFolder == isLimited {
 			t.Errorf("limited: %t, fast path: %t", isLimited, d.Object.InOwnFolder)

@@ -43,7 +43,7 @@ func TestServiceBorrowsOnlyIfStoreIsSlowerThanItsRate(t *testing.T) {
 			s.Store = tricklingStore{s.Store}
 			ctx := pause.WithLimiter(t.Context(), chunkPace(pace))
 			want := s.data[70:]
-			n, err := s.bench.ReadRange(ctx, s.r, 70, int64(len(want)), pause.NewWriter(ctx, b))
+			n, err := s.bench.Reader.ReadRange(ctx, s.r, 70, int64(len(want)), pause.NewWriter(ctx, b))
 			if err != nil || n != int64(len(want)) || !bytes.Equal(b.Bytes(), want) {
 				t.Errorf("%s for a chunk: %d bytes, %v", pace, n, err)
 			}

@@ -29,7 +29,7 @@ func isDoubtful(m image.Image, p registry.Pin) bool {
 }
 
 // pin returns the version of a location's object that all reads must find. known says that the registry already had it.
-func (s *Source) pin(
+func (s *Resolver) pin(
 	ctx context.Context, m image.Image, l image.Location, st *Store, b backends.Store, placement chunk.Object,
 ) (p registry.Pin, known bool, err error) {
 	if p, known, err = s.cfg.Registry.LoadPin(ctx, l.ID); err == nil && !known {
@@ -48,7 +48,7 @@ func (s *Source) pin(
 
 // correctPin replaces a doubtful pin if the store has a better answer now. This node asks the store itself, because a
 // coordinator would return the stored pin.
-func (s *Source) correctPin(
+func (s *Resolver) correctPin(
 	ctx context.Context, m image.Image, l image.Location, b backends.Store, old registry.Pin,
 ) (registry.Pin, error) {
 	info, err := b.Stat(ctx, Locator(m.ID, l))
@@ -72,7 +72,7 @@ func (s *Source) correctPin(
 
 // savePin stores the first pin of a location, unless the pin contradicts the record or the database is read-only. The
 // location then stays without a pin. Cached data still has the size and the validator in its key.
-func (s *Source) savePin(ctx context.Context, m image.Image, p registry.Pin) (registry.Pin, error) {
+func (s *Resolver) savePin(ctx context.Context, m image.Image, p registry.Pin) (registry.Pin, error) {
 	if contradictsRecord(m, p) {
 		return p, nil
 	}
@@ -97,7 +97,9 @@ func checkPin(m image.Image, l image.Location, p registry.Pin) error {
 
 // wasRestored reports whether the object of a corrupt location was replaced since its audit, by one of
 // the right size. It then changes the pin. The next audit removes the mark in the registry.
-func (s *Source) wasRestored(ctx context.Context, m image.Image, l image.Location, b backends.Store, p *registry.Pin) bool {
+func (s *Resolver) wasRestored(
+	ctx context.Context, m image.Image, l image.Location, b backends.Store, p *registry.Pin,
+) bool {
 	if !p.Corrupt || m.Size == nil {
 		return false
 	}

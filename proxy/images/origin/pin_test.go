@@ -17,8 +17,8 @@ func TestWrongSizeIsNotPinned(t *testing.T) {
 	for _, hasCoordinator := range []bool{false, true} {
 		b, data := newBench(t, nil), backendtest.MakeData(200)
 		if hasCoordinator {
-			b.cfg.StatByCoordinator = func(ctx context.Context, o chunk.Object) (chunk.Object, bool, error) {
-				o, err := b.Stat(ctx, o)
+			b.Resolver.cfg.StatByCoordinator = func(ctx context.Context, o chunk.Object) (chunk.Object, bool, error) {
+				o, err := b.Resolver.Stat(ctx, o)
 				return o, true, err
 			}
 		}

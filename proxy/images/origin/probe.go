@@ -34,29 +34,29 @@ const (
 )
 
 // watchAccess reads other objects than the one that has failed, until one of them arrives.
-func (s *Source) watchAccess(a *access, f *fault) {
+func (h *Health) watchAccess(a *access, f *fault) {
 	a.mu.Lock()
 	wait := probeInterval
 	if f.cause == Fails || f.cause == Silent {
 		wait = firstProbe
 	}
 	a.mu.Unlock()
-	s.watch(a, f, wait, scope{
+	h.watch(a, f, wait, scope{
 		lasts: func() bool { return a.fault == f },
 		end:   func() { a.fault, a.cleared = nil, time.Now() },
 		probe: func(ctx context.Context, now fault) error {
 			if now.cause == Slow {
 				return now.sample.read(ctx, max(minSlowTime, slowFactor*now.sample.took))
 			}
-			return s.probeOthers(ctx, a, f, now)
+			return h.probeOthers(ctx, a, f, now)
 		},
 		log: func(now fault, err error) {
 			if err == nil {
-				s.cfg.Log.Info("this node reads the store again", "store", now.sample.store.ID)
+				h.log.Info("this node reads the store again", "store", now.sample.store.ID)
 				return
 			}
-			s.cfg.Log.Error("this node can't read a store",
-				"store", now.sample.store.ID, "through_other_nodes", s.isDetoured(now), "error", err)
+			h.log.Error("this node can't read a store",
+				"store", now.sample.store.ID, "through_other_nodes", h.isDetoured(now), "error", err)
 		},
 	})
 }
@@ -65,8 +65,8 @@ func (s *Source) watchAccess(a *access, f *fault) {
 var errUndecided = errors.New("the whole store fails")
 
 // watchObject repeats the read that has failed, until it succeeds or its location is gone.
-func (s *Source) watchObject(a *access, f *fault) {
-	s.watch(a, f, probeInterval, scope{
+func (h *Health) watchObject(a *access, f *fault) {
+	h.watch(a, f, probeInterval, scope{
 		lasts: func() bool { return a.suspects[f.sample.at] == f },
 		end:   func() { delete(a.suspects, f.sample.at) },
 		probe: func(ctx context.Context, now fault) error {
@@ -75,25 +75,25 @@ func (s *Source) watchObject(a *access, f *fault) {
 				return errUndecided
 			}
 			read.n = min(read.n, pieceSize)
-			err := read.read(ctx, s.probeLimit(now))
-			if err == nil || isAboutData(err) || s.isGone(ctx, read.ref) {
+			err := read.read(ctx, h.probeLimit(now))
+			if err == nil || isAboutData(err) || h.isGone(ctx, read.ref) {
 				return nil
 			}
-			s.suspect(causeOf(err), sample{store: read.store, at: read.at, isUsers: read.isUsers}) // a fault can grow
+			h.suspect(causeOf(err), sample{store: read.store, at: read.at, isUsers: read.isUsers}) // a fault can grow
 			return err
 		},
 		log: func(now fault, err error) {
 			if id, _, _ := parseRef(now.sample.ref); err != nil {
-				s.cfg.Log.Warn("this node can't read an image", "image", id, "store", now.sample.store.ID, "error", err)
+				h.log.Warn("this node can't read an image", "image", id, "store", now.sample.store.ID, "error", err)
 			}
 		},
 	})
 }
 
-func (s *Source) isGone(ctx context.Context, ref string) bool {
+func (h *Health) isGone(ctx context.Context, ref string) bool {
 	ctx, cancel := context.WithTimeout(ctx, storedTimeout)
 	defer cancel()
-	_, _, err := s.FindLocation(ctx, chunk.Object{Ref: ref})
+	_, _, err := findLocation(ctx, h.images, chunk.Object{Ref: ref})
 	return errors.Is(err, chunk.ErrNotFound) || image.KindOf(err) == image.NotFound
 }
 
@@ -106,15 +106,15 @@ type scope struct {
 }
 
 // watch confirms and ends a fault without requests of clients.
-func (s *Source) watch(a *access, f *fault, wait time.Duration, sc scope) {
-	for ctx, isLogged := s.tasks.ctx, false; pause.For(ctx, wait) == nil; {
+func (h *Health) watch(a *access, f *fault, wait time.Duration, sc scope) {
+	for ctx, isLogged := h.tasks.ctx, false; pause.For(ctx, wait) == nil; {
 		began := time.Now()
 		a.mu.Lock()
 		now, lasts := *f, sc.lasts()
 		a.mu.Unlock()
 		var err error
 		// The servers of users and of other zones get probes only while clients read from them.
-		if lasts && (!now.sample.isUsers && s.isNearStore(now.sample.store) || time.Since(now.sampled) < 3*sampleLife) {
+		if lasts && (!now.sample.isUsers && h.isNear(now.sample.store) || time.Since(now.sampled) < 3*sampleLife) {
 			err = sc.probe(ctx, now)
 		}
 		a.mu.Lock()
@@ -146,9 +146,9 @@ func (s *Source) watch(a *access, f *fault, wait time.Duration, sc scope) {
 }
 
 // probeLimit grows, so that a verdict comes soon, and a store that answers within its timeout is healthy in the end.
-func (s *Source) probeLimit(f fault) time.Duration {
+func (h *Health) probeLimit(f fault) time.Duration {
 	switch {
-	case s.isDetoured(f), f.failedProbes == 0:
+	case h.isDetoured(f), f.failedProbes == 0:
 		return max(patience, slowFactor*f.sample.took)
 	case f.failedProbes == 1:
 		return probeTimeout
@@ -157,9 +157,9 @@ func (s *Source) probeLimit(f fault) time.Duration {
 }
 
 // probeOthers returns nil if the server or folder delivers another object than that of the fault.
-func (s *Source) probeOthers(ctx context.Context, a *access, f *fault, now fault) error {
-	failed, limit := now.sample, s.probeLimit(now)
-	witnesses := s.findWitnesses(ctx, a, failed)
+func (h *Health) probeOthers(ctx context.Context, a *access, f *fault, now fault) error {
+	failed, limit := now.sample, h.probeLimit(now)
+	witnesses := h.findWitnesses(ctx, a, failed)
 	isOwn := !failed.store.isForeign(failed.at)
 	switch {
 	case len(witnesses) > 0:
@@ -220,12 +220,12 @@ func absentNeighbour(at backends.Locator) backends.Locator {
 }
 
 // findWitnesses returns other objects of an access, those first that are most likely healthy.
-func (s *Source) findWitnesses(ctx context.Context, a *access, failed sample) (witnesses []backends.Locator) {
+func (h *Health) findWitnesses(ctx context.Context, a *access, failed sample) (witnesses []backends.Locator) {
 	a.mu.Lock()
 	stored, storedAt := slices.Clone(a.stored), a.storedAt
 	a.mu.Unlock()
 	if time.Since(storedAt) > storedLife {
-		stored, storedAt = s.findStored(ctx, failed), time.Now()
+		stored, storedAt = h.findStored(ctx, failed), time.Now()
 	}
 	rand.Shuffle(len(stored), func(i, j int) { stored[i], stored[j] = stored[j], stored[i] })
 	a.mu.Lock()
@@ -246,18 +246,18 @@ func (s *Source) findWitnesses(ctx context.Context, a *access, failed sample) (w
 }
 
 // findStored returns objects in the place of a failed one that the node reads without the credentials of a user.
-func (s *Source) findStored(ctx context.Context, failed sample) (all []backends.Locator) {
-	if s.cfg.Locations == nil {
+func (h *Health) findStored(ctx context.Context, failed sample) (all []backends.Locator) {
+	if h.locations == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, storedTimeout)
 	defer cancel()
 	st, holder := failed.store, ""
-	if st.Unshared && s.cfg.Clustered {
-		holder = s.cfg.NodeID
+	if st.Unshared && h.isClustered {
+		holder = h.nodeID
 	}
 	_, prefix := placeOf(st, failed.at)
-	urls, _ := s.cfg.Locations.LocationURLs(ctx, []string{prefix}, holder, storedCount) // probes need no registry
+	urls, _ := h.locations.LocationURLs(ctx, []string{prefix}, holder, storedCount) // probes need no registry
 	for _, url := range urls {
 		if at := backends.NewLocator(url.Reveal()); st.Traits.Anonymous || st.Owns != nil && st.Owns(at) {
 			all = append(all, at.AsOwn())

@@ -5,16 +5,36 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
 	"glimpse/registry"
 	"glimpse/registry/image"
+
+	"github.com/hashicorp/golang-lru/v2"
 )
 
 // registryTimeout bounds the wait for the registry if this node remembers the location anyway.
 const registryTimeout = 500 * time.Millisecond
+
+// Resolver finds the location from which an image is read, with its size, version, hash and cache key. It implements
+// cachestore.Manifests.
+type Resolver struct {
+	cfg    Config
+	stores *Stores
+	health *Health
+	tasks  *tasks
+
+	resolved         *lru.Cache[int64, resolvedEntry] // by the row ids of locations
+	judged           *lru.Cache[int64, string]        // the MarkKey with which marked data was wrong again
+	damagedManifests sync.Map                         // keys of manifests
+	unsaved          unsavedHashes
+	loadManifest     LoadManifest // nil: see SetLoadManifest
+	checkChanged     CheckChanged // nil: see SetCheckChanged
+	peers            Peers        // nil: see Parts.SetPeers
+}
 
 // Resolved is a location with known store, size and validator.
 type Resolved struct {
@@ -43,12 +63,16 @@ func (r Resolved) ProvenByHash() Resolved {
 
 // FindLocation returns the image and the location to which an object refers. If the image has no
 // such location any more, it returns the image and chunk.ErrNotFound.
-func (s *Source) FindLocation(ctx context.Context, o chunk.Object) (image.Image, image.Location, error) {
+func (s *Resolver) FindLocation(ctx context.Context, o chunk.Object) (image.Image, image.Location, error) {
+	return findLocation(ctx, s.cfg.Images, o)
+}
+
+func findLocation(ctx context.Context, images Images, o chunk.Object) (image.Image, image.Location, error) {
 	id, locationID, err := parseRef(o.Ref)
 	if err != nil {
 		return image.Image{}, image.Location{}, err
 	}
-	m, err := s.cfg.Images.Get(ctx, id)
+	m, err := images.Get(ctx, id)
 	if err != nil {
 		return image.Image{}, image.Location{}, err
 	}
@@ -59,15 +83,61 @@ func (s *Source) FindLocation(ctx context.Context, o chunk.Object) (image.Image,
 	return m, m.Locations[i], nil
 }
 
+// find resolves the location to which an object refers. If that location is gone and the object has
+// a content key, another location of the image with the same key will do.
+func (s *Resolver) find(ctx context.Context, o chunk.Object) (image.Image, Resolved, error) {
+	m, l, err := s.FindLocation(ctx, o)
+	if m.ID == "" {
+		return m, Resolved{}, err
+	}
+	if err == nil {
+		var r Resolved
+		r, err = s.ResolveLocation(ctx, m, l)
+		if err == nil && !r.Hashed && o.Key.IsContent() { // another node may have hashed the data a moment ago
+			r, err = s.lookUp(ctx, m, l, withRetries)
+		}
+		switch {
+		case err != nil:
+		case r.Object.Key == o.Key || s.hadKey(m, l, r, o):
+			return m, r, nil
+		default:
+			return m, r, fmt.Errorf("origin: the object is known by another key: %w", chunk.ErrChanged)
+		}
+	}
+	if o.Key.IsContent() {
+		for _, l := range s.sortLocations(m) {
+			if r, err := s.ResolveLocation(ctx, m, l); err == nil && r.Object.Key == o.Key {
+				return m, r, nil
+			}
+		}
+	}
+	// The image was converted during the download. Its former data stays for some time; see registry.ReplaceData.
+	r, ok, failed := s.findReplaced(ctx, m, o)
+	if ok {
+		return m, r, nil
+	}
+	if image.KindOf(failed) == image.Unavailable && !errors.Is(failed, ErrBadData) {
+		err = failed // the data may exist
+	}
+	return m, Resolved{}, err
+}
+
+// hadKey reports whether an object has the private key from before its data was hashed. Its readers continue.
+func (s *Resolver) hadKey(m image.Image, l image.Location, r Resolved, o chunk.Object) bool {
+	return r.Hashed && o.Size == r.Object.Size && o.Key == s.privateKey(m, l, o.Size, o.Validator)
+}
+
 // Resolve returns the first location of an image that its store can read now. Stores in prefer
 // come first, in this order, then those of this zone, then stores with a greater weight.
-func (s *Source) Resolve(ctx context.Context, m image.Image, prefer ...string) (Resolved, error) {
+func (s *Resolver) Resolve(ctx context.Context, m image.Image, prefer ...string) (Resolved, error) {
 	r, _, err := s.resolveAny(ctx, m, s.sortLocations(m, prefer...))
 	return r, err
 }
 
 // resolveAny is resolveFirst, but prefers any other location to a file on a node that does not run: only caches have its data.
-func (s *Source) resolveAny(ctx context.Context, m image.Image, locations []image.Location) (Resolved, []image.Location, error) {
+func (s *Resolver) resolveAny(
+	ctx context.Context, m image.Image, locations []image.Location,
+) (Resolved, []image.Location, error) {
 	r, rest, err := s.resolveFirst(ctx, m, locations)
 	if err != nil || len(rest) == 0 || !s.isOnStoppedNode(r) {
 		return r, rest, err
@@ -78,12 +148,14 @@ func (s *Source) resolveAny(ctx context.Context, m image.Image, locations []imag
 	return r, rest, nil
 }
 
-func (s *Source) isOnStoppedNode(r Resolved) bool {
+func (s *Resolver) isOnStoppedNode(r Resolved) bool {
 	return r.Object.OriginNode != "" && s.cfg.IsRunning != nil && !s.cfg.IsRunning(r.Object.OriginNode)
 }
 
 // resolveFirst returns the first location that can be resolved, and those after it. Retries follow if no store answers.
-func (s *Source) resolveFirst(ctx context.Context, m image.Image, locations []image.Location) (Resolved, []image.Location, error) {
+func (s *Resolver) resolveFirst(
+	ctx context.Context, m image.Image, locations []image.Location,
+) (Resolved, []image.Location, error) {
 	rounds := []func(backends.Store) backends.Store{backends.WithoutRetries, withRetries}
 	if len(locations) == 1 {
 		rounds = rounds[1:]
@@ -110,17 +182,19 @@ func (s *Source) resolveFirst(ctx context.Context, m image.Image, locations []im
 func withRetries(s backends.Store) backends.Store { return s }
 
 // ResolveLocation resolves one location, also from memory during an outage: the data of a location never changes.
-func (s *Source) ResolveLocation(ctx context.Context, m image.Image, l image.Location) (Resolved, error) {
+func (s *Resolver) ResolveLocation(ctx context.Context, m image.Image, l image.Location) (Resolved, error) {
 	return s.resolveWith(ctx, m, l, withRetries)
 }
 
 // ResolveUncached is ResolveLocation without the memory of this node.
-func (s *Source) ResolveUncached(ctx context.Context, m image.Image, l image.Location) (Resolved, error) {
+func (s *Resolver) ResolveUncached(ctx context.Context, m image.Image, l image.Location) (Resolved, error) {
 	return s.lookUp(registry.WithCurrentFacts(ctx), m, l, withRetries)
 }
 
 // resolveWith is ResolveLocation for a store that wrap has changed.
-func (s *Source) resolveWith(ctx context.Context, m image.Image, l image.Location, wrap func(backends.Store) backends.Store) (Resolved, error) {
+func (s *Resolver) resolveWith(
+	ctx context.Context, m image.Image, l image.Location, wrap func(backends.Store) backends.Store,
+) (Resolved, error) {
 	old, fresh, known := s.recall(m.ID, l.ID)
 	//mutate:replace TestLocationWithReusedIDIsResolvedAgain known && old.identity == l.Identity(m.ID) => known
 	known = known && old.identity == l.Identity(m.ID)
@@ -145,7 +219,9 @@ func (s *Source) resolveWith(ctx context.Context, m image.Image, l image.Locatio
 	return r, err
 }
 
-func (s *Source) lookUp(ctx context.Context, m image.Image, l image.Location, wrap func(backends.Store) backends.Store) (Resolved, error) {
+func (s *Resolver) lookUp(
+	ctx context.Context, m image.Image, l image.Location, wrap func(backends.Store) backends.Store,
+) (Resolved, error) {
 	st := s.stores.Find(ctx, l)
 	if st == nil {
 		return Resolved{}, ErrUnknownStore
@@ -198,13 +274,17 @@ func (s *Source) lookUp(ctx context.Context, m image.Image, l image.Location, wr
 }
 
 // remember builds the Resolved of a location, and caches it. c is nil if Glimpse has not hashed the data.
-func (s *Source) remember(m image.Image, l image.Location, st *Store, placement chunk.Object, pin registry.Pin, c *registry.VerifiedContent) Resolved {
+func (s *Resolver) remember(
+	m image.Image, l image.Location, st *Store, placement chunk.Object, pin registry.Pin, c *registry.VerifiedContent,
+) Resolved {
 	r := s.combine(m, l, st, placement, pin, c)
 	s.keep(r)
 	return r
 }
 
-func (s *Source) combine(m image.Image, l image.Location, st *Store, placement chunk.Object, pin registry.Pin, c *registry.VerifiedContent) Resolved {
+func (s *Resolver) combine(
+	m image.Image, l image.Location, st *Store, placement chunk.Object, pin registry.Pin, c *registry.VerifiedContent,
+) Resolved {
 	r := Resolved{LocationID: l.ID, Store: st, Locator: Locator(m.ID, l), Object: placement, Hashed: c != nil, identity: l.Identity(m.ID)}
 	r.Object.Size, r.Object.Validator, r.Object.Ref = pin.Size, pin.Validator, objectRef(m.ID, l.ID)
 	r.Object.Key = s.privateKey(m, l, pin.Size, pin.Validator)
@@ -224,7 +304,9 @@ func (s *Source) combine(m image.Image, l image.Location, st *Store, placement c
 }
 
 // AddUpload remembers the location of a new upload and returns its object for the cache. It sends no request.
-func (s *Source) AddUpload(m image.Image, l image.Location, st *Store, c registry.VerifiedContent, validator string) chunk.Object {
+func (s *Resolver) AddUpload(
+	m image.Image, l image.Location, st *Store, c registry.VerifiedContent, validator string,
+) chunk.Object {
 	node := ""
 	if st.Unshared {
 		node = s.cfg.NodeID
@@ -235,7 +317,9 @@ func (s *Source) AddUpload(m image.Image, l image.Location, st *Store, c registr
 
 // StagedObject returns the object under which the cache stores the chunks of staged data. ok is
 // false if their key depends on the location, because staged data has none yet.
-func (s *Source) StagedObject(m image.Image, st *Store, c registry.VerifiedContent, validator string) (o chunk.Object, ok bool) {
+func (s *Resolver) StagedObject(
+	m image.Image, st *Store, c registry.VerifiedContent, validator string,
+) (o chunk.Object, ok bool) {
 	if s.cfg.Share == "off" {
 		return o, false
 	}
@@ -251,7 +335,9 @@ func (s *Source) StagedObject(m image.Image, st *Store, c registry.VerifiedConte
 
 // content returns the hash that Glimpse has computed for a location, or else for another one with the same size. Its
 // manifest then shows, chunk by chunk, whether both hold the same data. An outdated hash comes with ok=false.
-func (s *Source) content(ctx context.Context, m image.Image, l image.Location, size int64) (c registry.VerifiedContent, ok bool, err error) {
+func (s *Resolver) content(
+	ctx context.Context, m image.Image, l image.Location, size int64,
+) (c registry.VerifiedContent, ok bool, err error) {
 	if c, ok, err = s.cfg.Registry.VerifiedContent(ctx, l.ID); ok || err != nil {
 		return c, ok && !isOutdatedContent(m, c), err
 	}
@@ -283,7 +369,7 @@ type resolvedEntry struct {
 }
 
 // Doubt makes the next reader ask the registry whether another node has hashed a location, except during an outage.
-func (s *Source) Doubt(locationID int64) {
+func (s *Resolver) Doubt(locationID int64) {
 	if e, ok := s.resolved.Peek(locationID); ok && !e.inOutage {
 		s.resolved.Add(locationID, resolvedEntry{Resolved: e.Resolved})
 	}
@@ -292,12 +378,24 @@ func (s *Source) Doubt(locationID int64) {
 // recall returns a location that this node remembers. fresh is false if it was resolved long ago: such a location is used
 // while the registry does not answer. A database may give the row id of a purged location to a location of another image, so
 // the image must be the same.
-func (s *Source) recall(imageID string, locationID int64) (r Resolved, fresh, ok bool) {
+func (s *Resolver) recall(imageID string, locationID int64) (r Resolved, fresh, ok bool) {
 	e, ok := s.resolved.Get(locationID)
 	ok = ok && e.Object.Ref == objectRef(imageID, locationID)
 	return e.Resolved, ok && time.Now().Before(e.until), ok
 }
 
-func (s *Source) keep(r Resolved) {
+func (s *Resolver) keep(r Resolved) {
 	s.resolved.Add(r.LocationID, resolvedEntry{Resolved: r, until: time.Now().Add(resolvedFor)})
+}
+
+// Forget removes a location from the memory of this node.
+func (s *Resolver) Forget(locationID int64) { s.resolved.Remove(locationID) }
+
+// Uploader returns the node that received the upload of an object's image, or "" if it got its data in another way.
+func (s *Resolver) Uploader(ctx context.Context, o chunk.Object) (node string, err error) {
+	id, _, err := parseRef(o.Ref)
+	if err != nil {
+		return "", err
+	}
+	return s.cfg.Registry.UploadNode(ctx, id)
 }

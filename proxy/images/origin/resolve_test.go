@@ -29,7 +29,7 @@ func TestUnverifiedHashGivesNoAccessToOtherData(t *testing.T) {
 	attacker := b.foreign([]byte("data of the attacker"), func(m *image.Image) {
 		m.HashAlgo, m.HashValue = new("sha512"), new(sha(victim))
 	})
-	d, err := b.FindCopies(t.Context(), attacker)
+	d, err := b.Resolver.FindCopies(t.Context(), attacker)
 	testkit.Must(t, err)
 	if d.Object.Key.IsContent() {
 		t.Errorf("the cache key is %s", d.Object.Key)
@@ -38,7 +38,7 @@ func TestUnverifiedHashGivesNoAccessToOtherData(t *testing.T) {
 
 func TestImageWithLostDataIsUnavailable(t *testing.T) {
 	b := newBench(t, nil)
-	if _, err := b.FindCopies(t.Context(), origintest.Queue(t, b.reg, nil)); !errors.Is(err, ErrNoData) {
+	if _, err := b.Resolver.FindCopies(t.Context(), origintest.Queue(t, b.reg, nil)); !errors.Is(err, ErrNoData) {
 		t.Errorf("queued: %v", err)
 	}
 	gone := b.foreign([]byte("x"), nil)
@@ -54,7 +54,7 @@ func TestImageWithLostDataIsUnavailable(t *testing.T) {
 		"deleted from the store": {gone, "store main"}, "without a location": {nowhere, ""},
 		"in an unknown store": {elsewhere, `store "old"`}, "of unknown size and gone": {unsized, "store main"},
 	} {
-		_, err := b.FindCopies(t.Context(), c.m)
+		_, err := b.Resolver.FindCopies(t.Context(), c.m)
 		if errors.Is(err, ErrNoData) || image.KindOf(err) != image.Unavailable {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -70,7 +70,7 @@ func TestWrongDataIsNotReportedAsOutage(t *testing.T) {
 		chunk.ErrCorrupt:    "The image's data does not match its hash.",
 	} {
 		b := newBench(t, nil)
-		d, err := b.FindCopies(t.Context(), b.foreign([]byte("data"), nil))
+		d, err := b.Resolver.FindCopies(t.Context(), b.foreign([]byte("data"), nil))
 		testkit.Must(t, err)
 		var shown *image.Error
 		if err := d.Next(t.Context(), fmt.Errorf("store main: %w", cause)); !errors.As(err, &shown) || shown.Msg != want {
@@ -82,7 +82,7 @@ func TestWrongDataIsNotReportedAsOutage(t *testing.T) {
 func TestRecordWithWrongSizeIsRefused(t *testing.T) {
 	b := newBench(t, nil)
 	m := b.foreign([]byte("four"), func(m *image.Image) { m.Size = new(int64(5)) })
-	if _, err := b.FindCopies(t.Context(), m); image.KindOf(err) != image.Unavailable {
+	if _, err := b.Resolver.FindCopies(t.Context(), m); image.KindOf(err) != image.Unavailable {
 		t.Errorf("got %v", err)
 	}
 }
@@ -90,7 +90,7 @@ func TestRecordWithWrongSizeIsRefused(t *testing.T) {
 func TestInvalidObjectsAreNotOpened(t *testing.T) {
 	b := newBench(t, nil)
 	m := b.foreign(backendtest.MakeData(200), nil)
-	d, err := b.FindCopies(t.Context(), m)
+	d, err := b.Resolver.FindCopies(t.Context(), m)
 	testkit.Must(t, err)
 	good := d.Object
 	for name, change := range map[string]func(*chunk.Object){
@@ -103,13 +103,13 @@ func TestInvalidObjectsAreNotOpened(t *testing.T) {
 	} {
 		o := good
 		change(&o)
-		if s, err := b.OpenRange(t.Context(), o, 0, 10); err == nil {
+		if s, err := b.Reader.OpenRange(t.Context(), o, 0, 10); err == nil {
 			s.Close()
 			t.Errorf("%s: the object was opened", name)
 		}
 	}
 	for _, r := range [][2]int64{{-1, 1}, {0, 201}, {201, 1}} {
-		if _, err := b.OpenRange(t.Context(), good, r[0], r[1]); !errors.Is(err, chunk.ErrRange) {
+		if _, err := b.Reader.OpenRange(t.Context(), good, r[0], r[1]); !errors.Is(err, chunk.ErrRange) {
 			t.Errorf("%v: %v", r, err)
 		}
 	}
@@ -120,12 +120,12 @@ func TestNewKeyOfAnotherNodeOpensTheData(t *testing.T) {
 	b := newBench(t, nil)
 	data := backendtest.MakeData(200)
 	m := b.foreign(data, nil)
-	remembered, err := b.Resolve(t.Context(), m)
+	remembered, err := b.Resolver.Resolve(t.Context(), m)
 	testkit.Must(t, err)
 	b.hash(m, data)
-	hashed, err := b.Resolve(t.Context(), m)
+	hashed, err := b.Resolver.Resolve(t.Context(), m)
 	testkit.Must(t, err)
-	b.resolved.Add(remembered.LocationID, resolvedEntry{Resolved: remembered, until: time.Now().Add(testkit.WaitLimit)})
+	b.Resolver.resolved.Add(remembered.LocationID, resolvedEntry{Resolved: remembered, until: time.Now().Add(testkit.WaitLimit)})
 	for _, o := range []chunk.Object{hashed.Object, remembered.Object} {
 		if got, err := b.stream(o, 0, -1); err != nil || !bytes.Equal(got, data) {
 			t.Errorf("%s: %d bytes, %v", o.Key, len(got), err)
@@ -136,9 +136,9 @@ func TestNewKeyOfAnotherNodeOpensTheData(t *testing.T) {
 func TestPiecesDoNotCrossChunks(t *testing.T) {
 	b := newBench(t, nil)
 	data := backendtest.MakeData(300)
-	d, err := b.FindCopies(t.Context(), b.foreign(data, nil))
+	d, err := b.Resolver.FindCopies(t.Context(), b.foreign(data, nil))
 	testkit.Must(t, err)
-	s, err := b.OpenRange(t.Context(), d.Object, 10, 200)
+	s, err := b.Reader.OpenRange(t.Context(), d.Object, 10, 200)
 	testkit.Must(t, err)
 	var got []byte
 	for {
@@ -188,8 +188,8 @@ func TestErrorsAndKeysContainNoSecrets(t *testing.T) {
 	m := b.foreign([]byte("x"), func(m *image.Image) {
 		m.Locations[0].URL = "mem://user:hunter2@elsewhere/x"
 	})
-	_, err := b.FindCopies(t.Context(), m)
-	d, _ := b.FindCopies(t.Context(), b.foreign([]byte("x"), nil))
+	_, err := b.Resolver.FindCopies(t.Context(), m)
+	d, _ := b.Resolver.FindCopies(t.Context(), b.foreign([]byte("x"), nil))
 	if err == nil || hasSecret(err, "hunter2") || strings.Contains(fmt.Sprintf("%v %+v", m, d.Object), "hunter2") {
 		t.Errorf("got %v", err)
 	}
@@ -200,11 +200,11 @@ func TestErrorsAndKeysContainNoSecrets(t *testing.T) {
 
 func TestReusedLocationIDIsNotTakenForTheOldLocation(t *testing.T) {
 	s := New(Config{})
-	s.keep(Resolved{LocationID: 7, Object: chunk.Object{Ref: objectRef("old", 7)}})
-	if _, fresh, ok := s.recall("old", 7); !fresh || !ok {
+	s.Resolver.keep(Resolved{LocationID: 7, Object: chunk.Object{Ref: objectRef("old", 7)}})
+	if _, fresh, ok := s.Resolver.recall("old", 7); !fresh || !ok {
 		t.Error("the location is not remembered")
 	}
-	if _, fresh, ok := s.recall("new", 7); fresh || ok {
+	if _, fresh, ok := s.Resolver.recall("new", 7); fresh || ok {
 		t.Error("the new image has the data of the old one")
 	}
 }

@@ -18,15 +18,15 @@ const (
 // SpareStreams returns the number of requests up to which this node may read the store of an object ahead of clients.
 // The number leaves a quarter of max_streams to reads that clients wait for. It is 0 for web servers and servers of
 // users, which belong to others, and for a store that is narrow or under suspicion.
-func (s *Source) SpareStreams(ctx context.Context, o chunk.Object) (streams int, isThrottled bool) {
-	_, r, err := s.find(ctx, o)
-	if err != nil || r.Store.Traits.Anonymous || r.isUsers || !s.isNearStore(r.Store) {
+func (rd *Reader) SpareStreams(ctx context.Context, o chunk.Object) (streams int, isThrottled bool) {
+	_, r, err := rd.resolver.find(ctx, o)
+	if err != nil || r.Store.Traits.Anonymous || r.isUsers || !rd.isNear(r.Store) {
 		return 0, false
 	}
-	a := s.accessOf(r.Store, r.Locator)
+	a := rd.health.accessOf(r.Store, r.Locator)
 	isThrottled = time.Since(time.UnixMilli(a.throttled.Load())).Abs() < throttleTime ||
 		backends.FallbackOf(r.Store.Backend).IsNarrow()
-	if f := a.current(r.Locator); isThrottled || f.cause != "" && !s.isDetoured(f) {
+	if f := a.current(r.Locator); isThrottled || f.cause != "" && !rd.health.isDetoured(f) {
 		return 0, isThrottled
 	}
 	if streams = chunk.MaxWidth; r.Store.Traits.Folder {

@@ -20,7 +20,7 @@ func TestSpareStreamsFollowTheStore(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newLateStore(t, true)
 			change(s.r.Store)
-			if got, isThrottled := s.bench.SpareStreams(t.Context(), s.r.Object); got != want || isThrottled {
+			if got, isThrottled := s.bench.Reader.SpareStreams(t.Context(), s.r.Object); got != want || isThrottled {
 				t.Errorf("%d streams instead of %d, throttled: %t", got, want, isThrottled)
 			}
 		})
@@ -37,7 +37,7 @@ func TestNoStreamIsSpareDuringSlowDown(t *testing.T) {
 			return nil
 		}
 		go func() {
-			stream, err := s.bench.OpenRange(t.Context(), s.r.Object, 0, 64)
+			stream, err := s.bench.Reader.OpenRange(t.Context(), s.r.Object, 0, 64)
 			if err == nil {
 				err = stream.Close()
 			}
@@ -45,7 +45,7 @@ func TestNoStreamIsSpareDuringSlowDown(t *testing.T) {
 		}()
 		for _, want := range []bool{true, false} {
 			time.Sleep(2 * time.Second)
-			if got, is := s.bench.SpareStreams(t.Context(), s.r.Object); is != want || (got == 0) != want {
+			if got, is := s.bench.Reader.SpareStreams(t.Context(), s.r.Object); is != want || (got == 0) != want {
 				t.Errorf("after %v: %d streams, throttled: %t", time.Since(began), got, is)
 			}
 			time.Sleep(time.Minute)

@@ -24,7 +24,9 @@ const statTimeout = 20 * time.Second
 type StatByCoordinator func(ctx context.Context, o chunk.Object) (found chunk.Object, ok bool, err error)
 
 // statFirst finds the size and the validator of a location that no node has read yet, and pins them.
-func (s *Source) statFirst(ctx context.Context, m image.Image, l image.Location, st *Store, b backends.Store, placement chunk.Object) (registry.Pin, error) {
+func (s *Resolver) statFirst(
+	ctx context.Context, m image.Image, l image.Location, st *Store, b backends.Store, placement chunk.Object,
+) (registry.Pin, error) {
 	if s.cfg.StatByCoordinator == nil {
 		return s.statHere(ctx, m, l, st, b)
 	}
@@ -48,11 +50,10 @@ func (s *Source) statFirst(ctx context.Context, m image.Image, l image.Location,
 		}
 		questions := []func(context.Context) (registry.Pin, error){ask(s.cfg.StatByCoordinator)}
 		for _, stat := range s.nextCoordinators(unknown) {
-			//mutate:replace TestOtherNodeFindsSizeForSickCoordinator append(questions, ask(stat)) => append(questions, ask(stat))[:1]
 			questions = append(questions, ask(stat))
 		}
 		interval := patience
-		if s.isDetoured(s.faultOf(st, Locator(m.ID, l))) {
+		if s.health.isDetoured(s.health.faultOf(st, Locator(m.ID, l))) {
 			interval = 0
 		}
 		return pause.FirstAnswer(ctx, interval, questions, isAboutData)
@@ -60,7 +61,7 @@ func (s *Source) statFirst(ctx context.Context, m image.Image, l image.Location,
 }
 
 // nextCoordinators returns the nodes that send the first request if the store refuses the coordinator, or does not answer it.
-func (s *Source) nextCoordinators(o chunk.Object) (next []StatByCoordinator) {
+func (s *Resolver) nextCoordinators(o chunk.Object) (next []StatByCoordinator) {
 	if s.peers == nil {
 		return nil
 	}
@@ -78,7 +79,9 @@ func (s *Source) nextCoordinators(o chunk.Object) (next []StatByCoordinator) {
 }
 
 // statHere sends the request from this node and pins the answer.
-func (s *Source) statHere(ctx context.Context, m image.Image, l image.Location, st *Store, b backends.Store) (registry.Pin, error) {
+func (s *Resolver) statHere(
+	ctx context.Context, m image.Image, l image.Location, st *Store, b backends.Store,
+) (registry.Pin, error) {
 	return s.shareCall(ctx, objectRef(m.ID, l.ID), statTimeout, func(ctx context.Context) (registry.Pin, error) {
 		// Another caller may have pinned the location since this one looked.
 		if p, ok, err := s.cfg.Registry.LoadPin(ctx, l.ID); err != nil || ok {
@@ -87,8 +90,8 @@ func (s *Source) statHere(ctx context.Context, m image.Image, l image.Location, 
 		read := sample{store: st, at: Locator(m.ID, l), ref: objectRef(m.ID, l.ID), isUsers: st.IsUsers(m, l), n: 1}
 		info, err := b.Stat(ctx, read.at)
 		if err != nil {
-			if !isAboutData(err) && !errors.Is(err, backends.ErrVacant) && s.isNearStore(st) {
-				s.suspect(causeOf(err), read)
+			if !isAboutData(err) && !errors.Is(err, backends.ErrVacant) && s.cfg.isNearStore(st) {
+				s.health.suspect(causeOf(err), read)
 			}
 			if err = s.missingHere(st, err); !errors.Is(err, backends.ErrNotFound) {
 				err = UserError(err)
@@ -100,7 +103,9 @@ func (s *Source) statHere(ctx context.Context, m image.Image, l image.Location, 
 }
 
 // shareCall runs fn once for all callers with a key, until limit or Close, even if the first caller leaves.
-func (s *Source) shareCall(ctx context.Context, key string, limit time.Duration, fn func(context.Context) (registry.Pin, error)) (registry.Pin, error) {
+func (s *Resolver) shareCall(
+	ctx context.Context, key string, limit time.Duration, fn func(context.Context) (registry.Pin, error),
+) (registry.Pin, error) {
 	if !s.tasks.begin() {
 		return registry.Pin{}, Unavailable(errClosed)
 	}
@@ -160,7 +165,7 @@ func (c *tasks) close(ctx context.Context) error {
 // Stat answers another node for which this one is the coordinator. It returns the object with its
 // pinned size and validator, and pins them if necessary. It returns chunk.ErrUnresolved if this
 // node can't find the location in the registry or in its configuration.
-func (s *Source) Stat(ctx context.Context, o chunk.Object) (chunk.Object, error) {
+func (s *Resolver) Stat(ctx context.Context, o chunk.Object) (chunk.Object, error) {
 	imageID, locationID, err := parseRef(o.Ref)
 	if err != nil {
 		return o, chunk.ErrUnresolved
@@ -184,13 +189,13 @@ func (s *Source) Stat(ctx context.Context, o chunk.Object) (chunk.Object, error)
 	return o, chunk.ErrUnresolved
 }
 
-func (s *Source) statObject(ctx context.Context, o chunk.Object) (registry.Pin, error) {
+func (s *Resolver) statObject(ctx context.Context, o chunk.Object) (registry.Pin, error) {
 	m, l, err := s.FindLocation(ctx, o)
 	if err != nil {
 		return registry.Pin{}, chunk.ErrUnresolved // another node may know the location
 	}
 	st := s.stores.Of(l)
-	if st == nil || st.Recorded || s.isDetoured(s.faultOf(st, Locator(m.ID, l))) {
+	if st == nil || st.Recorded || s.health.isDetoured(s.health.faultOf(st, Locator(m.ID, l))) {
 		return registry.Pin{}, chunk.ErrUnresolved // another node may have the store, or reach it
 	}
 	return s.statHere(ctx, m, l, st, st.Backend)

@@ -45,15 +45,15 @@ func TestCoordinatorSendsOneRequest(t *testing.T) {
 func testCoordinatorSendsOneRequest(t *testing.T) {
 	b := newBench(t, nil)
 	origin := &contacted{Store: b.store, wait: make(chan struct{})}
-	b.stores.ByID("main").Backend = origin
-	coordinator := b.Source
+	b.Resolver.stores.ByID("main").Backend = origin
+	coordinator := b.Parts
 	m := b.foreign([]byte("written by a Glance"), nil)
 	r := objectRef(m.ID, m.Locations[0].ID)
 
 	var asks sync.WaitGroup
 	for range 5 {
 		asks.Go(func() {
-			o, err := coordinator.Stat(t.Context(), chunk.Object{Ref: r})
+			o, err := coordinator.Resolver.Stat(t.Context(), chunk.Object{Ref: r})
 			if err != nil || o.Size != 19 || o.Validator == "" || o.Ref != r {
 				t.Errorf("%+v, %v", o, err)
 			}
@@ -66,7 +66,7 @@ func testCoordinatorSendsOneRequest(t *testing.T) {
 		t.Errorf("%d requests", origin.stats)
 	}
 	before := origin.stats
-	if _, err := coordinator.Stat(t.Context(), chunk.Object{Ref: r}); err != nil || origin.stats != before {
+	if _, err := coordinator.Resolver.Stat(t.Context(), chunk.Object{Ref: r}); err != nil || origin.stats != before {
 		t.Errorf("%v, and %d requests after the location was pinned", err, origin.stats-before)
 	}
 	for name, c := range map[string]struct {
@@ -85,7 +85,7 @@ func testCoordinatorSendsOneRequest(t *testing.T) {
 			m := b.foreign([]byte("x"), nil)
 			c.ref = objectRef(m.ID, m.Locations[0].ID)
 		}
-		if _, err := coordinator.Stat(t.Context(), chunk.Object{Ref: c.ref}); !errors.Is(err, c.want) {
+		if _, err := coordinator.Resolver.Stat(t.Context(), chunk.Object{Ref: c.ref}); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -106,11 +106,11 @@ func TestNodeUsesAnswerOfCoordinator(t *testing.T) {
 		}
 	})
 	origin := &contacted{Store: b.store}
-	b.stores.ByID("main").Backend = origin
+	b.Resolver.stores.ByID("main").Backend = origin
 	look := func() error {
 		m := b.foreign([]byte("written by a Glance"), nil)
 		before := asked
-		t, err := b.ResolveLocation(context.Background(), m, m.Locations[0])
+		t, err := b.Resolver.ResolveLocation(context.Background(), m, m.Locations[0])
 		if err == nil && t.Object.Size != 19 {
 			b.t.Errorf("%+v", t.Object)
 		}
@@ -166,7 +166,7 @@ func testConcurrentClients(t *testing.T) {
 			if gone {
 				ctx = first
 			}
-			if _, err := b.ResolveLocation(ctx, m, m.Locations[0]); (err != nil) != gone {
+			if _, err := b.Resolver.ResolveLocation(ctx, m, m.Locations[0]); (err != nil) != gone {
 				t.Errorf("client %d: %v", i, err)
 			}
 		})
@@ -184,14 +184,14 @@ func testConcurrentClients(t *testing.T) {
 // A file that is missing on one node may be in the folder of another.
 func TestCoordinatorWithoutFolderLeavesFileUnresolved(t *testing.T) {
 	b := newBench(t, nil)
-	b.stores.ByID("main").Unshared, b.cfg.Clustered = true, true
+	b.Resolver.stores.ByID("main").Unshared, b.Resolver.cfg.Clustered = true, true
 	m := b.foreign([]byte("written by a Glance"), nil)
-	b.stores.ByID("main").Backend = &contacted{Store: b.store, err: backends.ErrNotFound}
-	if _, err := b.Stat(t.Context(), chunk.Object{Ref: objectRef(m.ID, m.Locations[0].ID)}); !errors.Is(err, chunk.ErrUnresolved) {
+	b.Resolver.stores.ByID("main").Backend = &contacted{Store: b.store, err: backends.ErrNotFound}
+	if _, err := b.Resolver.Stat(t.Context(), chunk.Object{Ref: objectRef(m.ID, m.Locations[0].ID)}); !errors.Is(err, chunk.ErrUnresolved) {
 		t.Errorf("%v", err)
 	}
-	b.cfg.StatByCoordinator = func(context.Context, chunk.Object) (chunk.Object, bool, error) { return chunk.Object{}, false, nil }
-	if _, err := b.ResolveLocation(t.Context(), m, m.Locations[0]); image.KindOf(err) != image.Unavailable || isMissing(err) {
+	b.Resolver.cfg.StatByCoordinator = func(context.Context, chunk.Object) (chunk.Object, bool, error) { return chunk.Object{}, false, nil }
+	if _, err := b.Resolver.ResolveLocation(t.Context(), m, m.Locations[0]); image.KindOf(err) != image.Unavailable || isMissing(err) {
 		t.Errorf("no node has the file: %v", err)
 	}
 }
@@ -215,14 +215,14 @@ func TestCloseEndsFirstRequest(t *testing.T) { synctest.Test(t, testCloseEndsFir
 func testCloseEndsFirstRequest(t *testing.T) {
 	b := newBench(t, nil)
 	origin := &unanswering{Store: b.store}
-	b.stores.ByID("main").Backend = origin
+	b.Resolver.stores.ByID("main").Backend = origin
 	m := b.foreign([]byte("written by a Glance"), nil)
 	ctx, leave := context.WithCancel(t.Context())
 	go func() {
 		synctest.Wait()
 		leave()
 	}()
-	if _, err := b.ResolveLocation(ctx, m, m.Locations[0]); !errors.Is(err, context.Canceled) {
+	if _, err := b.Resolver.ResolveLocation(ctx, m, m.Locations[0]); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 	if origin.asked.Load() != 1 || origin.over.Load() != 0 {
@@ -232,7 +232,7 @@ func testCloseEndsFirstRequest(t *testing.T) {
 	if err := b.Close(context.Background()); err != nil || origin.over.Load() != 1 || time.Since(began) > 0 {
 		t.Errorf("%v after %v, and %d requests have ended", err, time.Since(began), origin.over.Load())
 	}
-	if _, err := b.ResolveLocation(t.Context(), m, m.Locations[0]); image.KindOf(err) != image.Unavailable || origin.asked.Load() != 1 {
+	if _, err := b.Resolver.ResolveLocation(t.Context(), m, m.Locations[0]); image.KindOf(err) != image.Unavailable || origin.asked.Load() != 1 {
 		t.Errorf("after Close: %v", err)
 	}
 }

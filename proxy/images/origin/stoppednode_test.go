@@ -23,7 +23,7 @@ func TestOtherCopyReplacesFileOnStoppedNode(t *testing.T) {
 		c.IsRunning = func(string) bool { return running }
 	})
 	m := p.twice([]byte("data"), true)
-	copies, err := p.FindCopies(t.Context(), m)
+	copies, err := p.Resolver.FindCopies(t.Context(), m)
 	if testkit.Must(t, err); copies.Store.ID != "heavy" {
 		t.Fatalf("while the node runs: %s", copies.Store.ID)
 	}
@@ -31,7 +31,7 @@ func TestOtherCopyReplacesFileOnStoppedNode(t *testing.T) {
 		t.Errorf("after a failure of the node: %s, %v", copies.Store.ID, err)
 	}
 	running = false
-	if copies, err := p.FindCopies(t.Context(), m); err != nil || copies.Store.ID != "light" {
+	if copies, err := p.Resolver.FindCopies(t.Context(), m); err != nil || copies.Store.ID != "light" {
 		t.Errorf("after the node has left: %+v, %v", copies.Store, err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // StoreProbe finds out whether this node can use its default store, also while no client needs the store.
 type StoreProbe struct {
-	source *Source
+	health *Health
 	store  *Store
 	newest NewestLocations
 	failed atomic.Int64 // Unix seconds of the last question, if that got no answer
@@ -26,9 +26,9 @@ type StoreProbe struct {
 type NewestLocations func(ctx context.Context, before time.Time, n int) ([]registry.ImageLocation, error)
 
 // NewStoreProbe returns nil unless this node uses a default store itself.
-func (s *Source) NewStoreProbe(newest NewestLocations) *StoreProbe {
-	if st := s.stores.ByID(s.stores.DefaultID()); st != nil && s.isNearStore(st) && st.Owns != nil && !st.PerTenant {
-		return &StoreProbe{source: s, store: st, newest: newest}
+func (h *Health) NewStoreProbe(newest NewestLocations) *StoreProbe {
+	if st := h.stores.ByID(h.stores.DefaultID()); st != nil && h.isNear(st) && st.Owns != nil && !st.PerTenant {
+		return &StoreProbe{health: h, store: st, newest: newest}
 	}
 	return nil
 }
@@ -39,7 +39,7 @@ func (p *StoreProbe) Fails() bool {
 }
 
 func (p *StoreProbe) hasVerdict() bool {
-	v := p.source.verdict(p.store)
+	v := p.health.verdict(p.store)
 	return v.HasNoFolder || v.Writes.Fails || v.ownReadsFail
 }
 

@@ -14,7 +14,7 @@ import (
 func TestIdleNodeProbesItsStoreAndRepeatsNoRefusedLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, logins := newGroup(t, nil), new(atomic.Int64)
-		p := g.NewStoreProbe(func(context.Context, time.Time, int) ([]registry.ImageLocation, error) {
+		p := g.Health.NewStoreProbe(func(context.Context, time.Time, int) ([]registry.ImageLocation, error) {
 			return []registry.ImageLocation{{Location: g.image.Locations[0]}}, nil
 		})
 		throttled := func(context.Context, int64) error { return backends.ErrSlowDown }

@@ -12,9 +12,9 @@ import (
 // A download from the own folder brings its buffer. With a second one, a stalled client would exceed its 256 KiB.
 func TestStreamTakesBufferOnlyIfReaderBringsNone(t *testing.T) {
 	p, data := newPair(t, nil), backendtest.MakeData(1000)
-	d, err := p.FindCopies(t.Context(), p.twice(data, true))
+	d, err := p.Resolver.FindCopies(t.Context(), p.twice(data, true))
 	testkit.Must(t, err)
-	s, err := p.OpenRange(t.Context(), d.Object, 0, -1)
+	s, err := p.Reader.OpenRange(t.Context(), d.Object, 0, -1)
 	testkit.Must(t, err)
 	defer s.Close()
 

@@ -99,11 +99,11 @@ func timeToError(t *testing.T, o deadServerViews, locations int, isHashed bool) 
 	}
 	for _, s := range g.sources {
 		server := o.others
-		if s == g.Source {
+		if s == g.Parts {
 			server = o.own
 		}
 		for _, l := range m.Locations {
-			st := s.stores.Of(l)
+			st := s.Resolver.stores.Of(l)
 			dead := &deadStore{Store: st.Backend, server: server}
 			dead.fallback = backends.NewFallback(storeTimeout, func() {})
 			extra, cancel := context.WithCancel(t.Context()) // a request of another transfer, which gives way
@@ -122,8 +122,8 @@ func timeToError(t *testing.T, o deadServerViews, locations int, isHashed bool) 
 	})
 	testkit.Must(t, err)
 	defer cache.Close(context.Background())
-	level, began := cache.NewLevel("home", g.Source), time.Now()
-	copies, err := g.FindCopies(t.Context(), m)
+	level, began := cache.NewLevel("home", g.Reader), time.Now()
+	copies, err := g.Resolver.FindCopies(t.Context(), m)
 	testkit.Must(t, err)
 	for err == nil {
 		_, err = level.Open(t.Context(), copies.Object, 0, copies.Object.Size)

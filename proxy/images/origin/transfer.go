@@ -29,19 +29,19 @@ const (
 
 // ReadAll copies all data of one location to w. It checks stores, so it reads no cache, and never continues from
 // another location. It reads several chunks at the same time if that helps.
-func (s *Source) ReadAll(ctx context.Context, r Resolved, w io.Writer) (int64, error) {
-	return s.ReadRange(ctx, r, 0, r.Object.Size, w)
+func (rd *Reader) ReadAll(ctx context.Context, r Resolved, w io.Writer) (int64, error) {
+	return rd.ReadRange(ctx, r, 0, r.Object.Size, w)
 }
 
 // ReadRange is ReadAll for n bytes from off.
-func (s *Source) ReadRange(ctx context.Context, r Resolved, off, n int64, w io.Writer) (int64, error) {
-	if n <= s.cfg.Geometry.ChunkSize {
-		return s.readOnce(ctx, r, off, n, w)
+func (rd *Reader) ReadRange(ctx context.Context, r Resolved, off, n int64, w io.Writer) (int64, error) {
+	if n <= rd.geometry.ChunkSize {
+		return rd.readOnce(ctx, r, off, n, w)
 	}
-	t := s.newTransfer(ctx, r, off, w)
+	t := rd.newTransfer(ctx, r, off, w)
 	defer t.dropQueue()
 	if t.width != nil && pause.HasLimiter(ctx) {
-		got, err := s.readOnce(ctx, r, off, n, &pacedWriter{to: w})
+		got, err := rd.readOnce(ctx, r, off, n, &pacedWriter{to: w})
 		if !errors.Is(err, errSlowStream) {
 			return got, err
 		}
@@ -53,24 +53,24 @@ func (s *Source) ReadRange(ctx context.Context, r Resolved, off, n int64, w io.W
 
 // Transfer is ReadAll for copies. It reads no chunks of zeros, so it finds no damage there. The caller compares the
 // data with its manifest.
-func (s *Source) Transfer(ctx context.Context, r Resolved, w io.Writer) (int64, error) {
-	t := s.newTransfer(ctx, r, 0, w)
+func (rd *Reader) Transfer(ctx context.Context, r Resolved, w io.Writer) (int64, error) {
+	t := rd.newTransfer(ctx, r, 0, w)
 	defer t.dropQueue()
 	t.isCompared = r.Hashed
 	err := t.runWithHoles(ctx)
 	return t.written, err
 }
 
-func (s *Source) newTransfer(ctx context.Context, r Resolved, off int64, w io.Writer) *transfer {
-	t := &transfer{s: s, r: r, to: w, written: off, streamChunks: firstStream, ended: make(chan struct{}, 1)}
-	t.width, t.fallback = s.transferWidthOf(r), backends.FallbackOf(r.Store.Backend)
+func (rd *Reader) newTransfer(ctx context.Context, r Resolved, off int64, w io.Writer) *transfer {
+	t := &transfer{rd: rd, r: r, to: w, written: off, streamChunks: firstStream, ended: make(chan struct{}, 1)}
+	t.width, t.fallback = rd.transferWidthOf(r), backends.FallbackOf(r.Store.Backend)
 	t.wide, t.giveWay = context.WithCancel(ctx)
 	return t
 }
 
 // transfer writes the data of one location in order.
 type transfer struct {
-	s     *Source
+	rd    *Reader
 	r     Resolved
 	to    io.Writer
 	width *transferWidth // nil: one request at a time
@@ -98,8 +98,8 @@ type chunkRead struct {
 
 // runWithHoles writes the whole object.
 func (t *transfer) runWithHoles(ctx context.Context) error {
-	s, r := t.s, t.r
-	g, size := s.cfg.Geometry, r.Object.Size
+	r := t.r
+	g, size := t.rd.geometry, r.Object.Size
 	count := g.ChunkCount(size)
 	var segment chunk.Segment
 	isZero := func(i int) bool {
@@ -108,7 +108,7 @@ func (t *transfer) runWithHoles(ctx context.Context) error {
 		}
 		if i%chunk.SegmentChunks == 0 {
 			var err error
-			if segment, err = s.Segment(ctx, r.Object.Key, i/chunk.SegmentChunks, count); err != nil {
+			if segment, err = t.rd.resolver.Segment(ctx, r.Object.Key, i/chunk.SegmentChunks, count); err != nil {
 				segment = nil // all chunks are read
 			}
 			t.isCompared = t.isCompared && segment != nil && segment.IsComplete()
@@ -147,7 +147,7 @@ func (t *transfer) hasRanges(ctx context.Context) bool {
 		return true
 	}
 	var skipped bytes.Buffer
-	_, err := t.s.readOnce(backends.WithSkippedData(ctx, &skipped), t.r, 1, 1, io.Discard)
+	_, err := t.rd.readOnce(backends.WithSkippedData(ctx, &skipped), t.r, 1, 1, io.Discard)
 	return err == nil && skipped.Len() == 0
 }
 
@@ -162,7 +162,7 @@ func (t *transfer) finish(ctx context.Context, off, end int64) error {
 
 // request returns when all data of a range is written or in the queue.
 func (t *transfer) request(ctx context.Context, off, end int64) (err error) {
-	chunkSize := t.s.cfg.Geometry.ChunkSize
+	chunkSize := t.rd.geometry.ChunkSize
 	for off < end && err == nil {
 		switch {
 		case t.width == nil:
@@ -170,7 +170,6 @@ func (t *transfer) request(ctx context.Context, off, end int64) (err error) {
 		case len(t.queue) == 0 && t.isNarrow():
 			n := min(narrowStream*chunkSize, end-off)
 			err = t.stream(ctx, off, n)
-			//mutate:replace TestTransferWidensAgain 2*quotaTime => 100*quotaTime
 			if off += n; t.wide.Err() != nil && time.Since(t.gaveWay) > 2*quotaTime {
 				t.wide, t.giveWay = context.WithCancel(ctx)
 			}
@@ -197,7 +196,7 @@ func (t *transfer) stream(ctx context.Context, off, n int64) error {
 	for end := off + n; ; {
 		mayRepeat := time.Since(t.gaveWay) < quotaTime
 		out := &checkedWriter{Writer: t.to}
-		got, err := t.s.readOnce(ctx, t.r, t.written, end-t.written, out)
+		got, err := t.rd.readOnce(ctx, t.r, t.written, end-t.written, out)
 		t.written += got
 		if !mayRepeat || out.hasFailed || !errors.Is(err, backends.ErrSlowDown) ||
 			pause.For(ctx, min(time.Second+backends.RetryDelay(err), quotaTime)) != nil {
@@ -248,7 +247,7 @@ func (t *transfer) streamQueue(ctx context.Context) (err error) {
 
 // start begins to read a chunk, if the store and the memory have room for it.
 func (t *transfer) start(ctx context.Context, off, n int64) bool {
-	if t.r.Store.Limited && t.s.accessOf(t.r.Store, t.r.Locator).isAwaited() { // downloads come first
+	if t.r.Store.Limited && t.rd.health.accessOf(t.r.Store, t.r.Locator).isAwaited() { // downloads come first
 		return false
 	}
 	if t.isFarAhead() {
@@ -258,7 +257,7 @@ func (t *transfer) start(ctx context.Context, off, n int64) bool {
 	if !ok {
 		return false
 	}
-	buf := t.s.buffers.Lend()
+	buf := t.rd.buffers.Lend()
 	if buf == nil {
 		t.width.end(request, 0)
 		return false
@@ -279,9 +278,9 @@ func (t *transfer) start(ctx context.Context, off, n int64) bool {
 		defer close(c.done)
 		defer endExtra()
 		began := time.Now()
-		_, c.err = t.s.readOnce(ctx, once, off, n, bytes.NewBuffer(buf.Bytes()[:0]))
+		_, c.err = t.rd.readOnce(ctx, once, off, n, bytes.NewBuffer(buf.Bytes()[:0]))
 		var took time.Duration
-		if c.err == nil && n == t.s.cfg.Geometry.ChunkSize {
+		if c.err == nil && n == t.rd.geometry.ChunkSize {
 			took = time.Since(began)
 		}
 		t.width.end(request, took)
@@ -322,7 +321,6 @@ func (t *transfer) advance(ctx context.Context) error {
 	case <-c.done: // the request ends with ctx
 	}
 	isRetryable := errors.Is(c.err, backends.ErrUnavailable) || errors.Is(c.err, io.ErrUnexpectedEOF)
-	//mutate:false TestTransferStreamsAfterRefusal
 	if ctx.Err() == nil && (isRetryable || c.err != nil && t.wide.Err() != nil) {
 		return t.streamQueue(ctx)
 	}

@@ -27,11 +27,11 @@ func TestTransferDoesNotReadLongHoles(t *testing.T) {
 	}
 	for hashed, want := range map[bool][]int64{false: {0}, true: {0, 8 * 64}} {
 		m := p.twice(data, hashed)
-		r, err := p.ResolveLocation(t.Context(), m, m.Locations[0])
+		r, err := p.Resolver.ResolveLocation(t.Context(), m, m.Locations[0])
 		testkit.Must(t, err)
 		p.heavy.Offsets, p.heavy.BytesRead = nil, 0
 		var b bytes.Buffer
-		n, err := p.Transfer(t.Context(), r, &b)
+		n, err := p.Reader.Transfer(t.Context(), r, &b)
 		if n != size || err != nil || !bytes.Equal(b.Bytes(), data) {
 			t.Errorf("hashed %v: %d bytes, %v", hashed, n, err)
 		}
@@ -64,7 +64,7 @@ func newLateStoreWith(t *testing.T, hashed bool, chunks int) *lateStore {
 	s.bench = newBench(t, func(c *settings) {
 		s.Store, c.Stores[0].Backend = c.Stores[0].Backend, backends.Retry(s, backends.Retries{Max: 1})
 	})
-	s.bench.SetBuffers(s)
+	s.bench.Reader.SetBuffers(s)
 	t.Cleanup(func() {
 		if s.lent != 0 {
 			t.Errorf("%d buffers are missing", s.lent)
@@ -75,7 +75,7 @@ func newLateStoreWith(t *testing.T, hashed bool, chunks int) *lateStore {
 		s.bench.hash(m, s.data)
 	}
 	var err error
-	s.r, err = s.bench.Resolve(t.Context(), m)
+	s.r, err = s.bench.Resolver.Resolve(t.Context(), m)
 	testkit.Must(t, err)
 	return s
 }
@@ -131,7 +131,7 @@ func (s *lateStore) Lend() chunk.Buffer {
 func (s *lateStore) expectTransfer(t *testing.T, n int, want error) {
 	t.Helper()
 	var b bytes.Buffer
-	got, err := s.bench.Transfer(t.Context(), s.r, &b)
+	got, err := s.bench.Reader.Transfer(t.Context(), s.r, &b)
 	if got != int64(n) || !errors.Is(err, want) || !bytes.Equal(b.Bytes(), s.data[:n]) {
 		t.Errorf("%d of %d bytes: %v", got, n, err)
 	}
@@ -142,7 +142,7 @@ func TestCheckReadsAllBytesInParallel(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s, b := newLateStore(t, true), new(bytes.Buffer)
 			want := s.data[off:]
-			n, err := s.bench.ReadRange(t.Context(), s.r, int64(off), int64(len(want)), b)
+			n, err := s.bench.Reader.ReadRange(t.Context(), s.r, int64(off), int64(len(want)), b)
 			if err != nil || n != int64(len(want)) || !bytes.Equal(b.Bytes(), want) {
 				t.Errorf("from %d: %d bytes, %v", off, n, err)
 			}
@@ -158,7 +158,7 @@ func TestCheckFindsObjectThatEndsEarly(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newLateStore(t, false)
 			s.r.Object.Size += missing
-			n, err := s.bench.ReadAll(t.Context(), s.r, io.Discard)
+			n, err := s.bench.Reader.ReadAll(t.Context(), s.r, io.Discard)
 			if n != int64(len(s.data)) || !errors.Is(err, io.ErrUnexpectedEOF) {
 				t.Errorf("%d bytes are missing: read %d, %v", missing, n, err)
 			}
@@ -177,7 +177,7 @@ func (slowWriter) Write(p []byte) (int, error) {
 func TestSlowDestinationHoldsFewBuffers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, began := newLateStore(t, false), time.Now()
-		_, err := s.bench.ReadAll(t.Context(), s.r, slowWriter{})
+		_, err := s.bench.Reader.ReadAll(t.Context(), s.r, slowWriter{})
 		if took := time.Since(began); err != nil || s.mostLent > 16 || took > 66*time.Second {
 			t.Errorf("%d buffers, %s: %v", s.mostLent, took, err)
 		}
@@ -214,8 +214,8 @@ func TestPartsLeaveTheirStoreToDownloads(t *testing.T) {
 			to.Delay = time.Second
 			w, err := to.Create(t.Context(), "key", -1)
 			testkit.Must(t, err)
-			s.bench.accessOf(s.r.Store, s.r.Locator).addWaiting(downloads, 0)
-			s.bench.LendParts(s.r.Store, w.(backends.PartWriter))
+			s.bench.Health.accessOf(s.r.Store, s.r.Locator).addWaiting(downloads, 0)
+			s.bench.Reader.LendParts(s.r.Store, w.(backends.PartWriter))
 			_, err = w.Write(s.data)
 			testkit.Must(t, err)
 			if _, err := w.Commit(t.Context()); err != nil || (to.MostParts() > 1) != (downloads == 0) {
@@ -278,7 +278,7 @@ func TestSomeTransfersKeepOneRequest(t *testing.T) {
 		"no buffers":   func(s *lateStore) { s.buffers = 0 },
 		"download in a limited store": func(s *lateStore) {
 			s.r.Store.Limited = true
-			s.bench.accessOf(s.r.Store, s.r.Locator).addWaiting(1, 0)
+			s.bench.Health.accessOf(s.r.Store, s.r.Locator).addWaiting(1, 0)
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -346,7 +346,7 @@ func TestReadsAndCopiesShareFallback(t *testing.T) {
 		s.expectTransfer(t, len(s.data), nil)
 		s.opens = 0
 		s.expectTransfer(t, len(s.data), nil)
-		if spare, _ := s.bench.SpareStreams(t.Context(), s.r.Object); spare != 0 || s.opens != 1 {
+		if spare, _ := s.bench.Reader.SpareStreams(t.Context(), s.r.Object); spare != 0 || s.opens != 1 {
 			t.Errorf("%d spare streams, and the next copy needs %d requests", spare, s.opens)
 		}
 	})
@@ -394,7 +394,7 @@ func TestReadsLeaveMemoryToSlowerParts(t *testing.T) {
 		s, w, began := newLateStore(t, false), &slowParts{}, time.Now()
 		s.buffers = 32
 		w.stream.BorrowFrom(s.Lend)
-		_, err := s.bench.Transfer(t.Context(), s.r, w)
+		_, err := s.bench.Reader.Transfer(t.Context(), s.r, w)
 		err = errors.Join(err, w.stream.Flush(w))
 		if took := time.Since(began); err != nil || took > 80*time.Second {
 			t.Errorf("the copy needs %s: %v", took, err)

@@ -23,10 +23,10 @@ type transferWidth struct {
 
 // transferWidthOf returns nil if a location gets one request at a time. The kernel reads ahead in folders. Web servers
 // and the servers in users' locations belong to others. Other nodes have few slots for the reads of far stores.
-func (s *Source) transferWidthOf(r Resolved) *transferWidth {
+func (rd *Reader) transferWidthOf(r Resolved) *transferWidth {
 	st := r.Store
-	if st.Traits.Folder || st.isForeign(r.Locator) || !s.isNearStore(st) ||
-		s.buffers.LendQuota() < MinTransferWidth {
+	if st.Traits.Folder || st.isForeign(r.Locator) || !rd.isNear(st) ||
+		rd.buffers.LendQuota() < MinTransferWidth {
 		return nil
 	}
 	// Nothing would show that two ranges belong to different data.
@@ -42,9 +42,9 @@ func (s *Source) transferWidthOf(r Resolved) *transferWidth {
 		return nil
 	}
 	if st.Limits.Rate > 0 {
-		w.gap = time.Duration(s.cfg.Geometry.ChunkSize * int64(time.Second) / st.Limits.Rate)
+		w.gap = time.Duration(rd.geometry.ChunkSize * int64(time.Second) / st.Limits.Rate)
 	}
-	known, _ := s.transferWidths.LoadOrStore(st.ID, w)
+	known, _ := rd.transferWidths.LoadOrStore(st.ID, w)
 	return known.(*transferWidth)
 }
 

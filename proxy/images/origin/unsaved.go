@@ -11,7 +11,7 @@ import (
 // Unsaved describes the data of a location that this node has hashed while the registry did not
 // answer. This node uses it as if the registry had it.
 type Unsaved struct {
-	LocationKey chunk.Key // see Source.LocationKey
+	LocationKey chunk.Key // see Resolver.LocationKey
 	Node        string    // the only node that can read the object, or ""
 	Pin         registry.Pin
 	Content     registry.VerifiedContent // not used if the pin is corrupt
@@ -27,7 +27,7 @@ type unsavedHashes struct {
 }
 
 // AddUnsaved makes this node use hashes that the registry does not have yet.
-func (s *Source) AddUnsaved(u Unsaved) {
+func (s *Resolver) AddUnsaved(u Unsaved) {
 	s.unsaved.mu.Lock()
 	if s.unsaved.mu.entries == nil {
 		s.unsaved.mu.entries = map[int64]Unsaved{}
@@ -38,7 +38,7 @@ func (s *Source) AddUnsaved(u Unsaved) {
 }
 
 // RemoveUnsaved ends the effect of AddUnsaved, because the registry has the hashes or has refused them.
-func (s *Source) RemoveUnsaved(locationID int64) {
+func (s *Resolver) RemoveUnsaved(locationID int64) {
 	s.unsaved.mu.Lock()
 	delete(s.unsaved.mu.entries, locationID)
 	s.unsaved.mu.Unlock()
@@ -46,12 +46,12 @@ func (s *Source) RemoveUnsaved(locationID int64) {
 }
 
 // LocationKey identifies a version of a location's data, without a secret. It changes with the URL except the login.
-func (s *Source) LocationKey(m image.Image, l image.Location, size int64, validator string) chunk.Key {
+func (s *Resolver) LocationKey(m image.Image, l image.Location, size int64, validator string) chunk.Key {
 	return s.privateKey(m, l, size, validator)
 }
 
 // findUnsaved returns ok=false for another location with the same row id.
-func (s *Source) findUnsaved(m image.Image, l image.Location) (u Unsaved, ok bool) {
+func (s *Resolver) findUnsaved(m image.Image, l image.Location) (u Unsaved, ok bool) {
 	s.unsaved.mu.Lock()
 	u, ok = s.unsaved.mu.entries[l.ID]
 	s.unsaved.mu.Unlock()
@@ -60,7 +60,7 @@ func (s *Source) findUnsaved(m image.Image, l image.Location) (u Unsaved, ok boo
 }
 
 // unsavedSegment returns a part of a manifest that the registry does not have yet, or nil.
-func (s *Source) unsavedSegment(manifest string, seg int) []byte {
+func (s *Resolver) unsavedSegment(manifest string, seg int) []byte {
 	s.unsaved.mu.Lock()
 	defer s.unsaved.mu.Unlock()
 	for _, u := range s.unsaved.mu.entries {

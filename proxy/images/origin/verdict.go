@@ -67,23 +67,23 @@ func (f fault) isConfirmed() bool {
 func (f fault) isDown() bool { return f.isConfirmed() && f.isMute && time.Since(f.gaveUp) < sampleLife }
 
 // Verdicts returns the verdicts of the configured stores in their order. It does no I/O.
-func (s *Source) Verdicts() (all []Verdict) {
-	for i := range s.stores.list {
-		all = append(all, s.verdict(&s.stores.list[i]))
+func (h *Health) Verdicts() (all []Verdict) {
+	for i := range h.stores.list {
+		all = append(all, h.verdict(&h.stores.list[i]))
 	}
 	return all
 }
 
-func (s *Source) verdict(st *Store) Verdict {
+func (h *Health) verdict(st *Store) Verdict {
 	v := Verdict{Store: st.ID, Writes: st.Writes.Health()}
-	for _, key := range s.accesses.Keys() {
-		a, ok := s.accesses.Peek(key)
+	for _, key := range h.accesses.Keys() {
+		a, ok := h.accesses.Peek(key)
 		if !ok || key.store != st.ID {
 			continue
 		}
 		f := a.current(backends.Locator{})
 		if f.isConfirmed() && (v.Reads == "" || f.cause < v.Reads) { // the text must not depend on the last read
-			v.Reads, v.Detoured, v.Fault = f.cause, s.isDetoured(f), f.step
+			v.Reads, v.Detoured, v.Fault = f.cause, h.isDetoured(f), f.step
 		}
 		if f.isConfirmed() && f.cause != Slow {
 			v.Unusable, v.IsDown = v.Unusable+1, v.IsDown || f.isDown()
@@ -116,21 +116,21 @@ func (a *access) addUnreadableImages(v *Verdict) {
 	}
 }
 
-// Judge connects a store with the Source that is built on it later. It implements backends.Judge.
+// Judge connects a store with the Health that is built on it later. It implements backends.Judge.
 type Judge struct {
 	Store  string
-	Source func() *Source // may return nil
+	Health func() *Health // may return nil
 }
 
 // NoteFailure raises a suspicion.
 func (j Judge) NoteFailure(at backends.Locator) {
-	s := j.Source()
-	if s == nil {
+	h := j.Health()
+	if h == nil {
 		return
 	}
-	st := s.stores.ByID(j.Store)
-	s.suspect(Fails, sample{store: st, at: at})
-	a := s.accessOf(st, at)
+	st := h.stores.ByID(j.Store)
+	h.suspect(Fails, sample{store: st, at: at})
+	a := h.accessOf(st, at)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.fault != nil {
@@ -140,17 +140,17 @@ func (j Judge) NoteFailure(at backends.Locator) {
 
 // IsDown reports whether the server of an object answers no request.
 func (j Judge) IsDown(at backends.Locator) bool {
-	s := j.Source()
-	return s != nil && s.accessOf(s.stores.ByID(j.Store), at).current(backends.Locator{}).isDown()
+	h := j.Health()
+	return h != nil && h.accessOf(h.stores.ByID(j.Store), at).current(backends.Locator{}).isDown()
 }
 
 // IsDownForUploads also needs the test object to fail, because old objects can be on another server than new ones.
 func (j Judge) IsDownForUploads() bool {
-	s := j.Source()
-	if s == nil {
+	h := j.Health()
+	if h == nil {
 		return false
 	}
-	v := s.verdict(s.stores.ByID(j.Store))
+	v := h.verdict(h.stores.ByID(j.Store))
 	return v.IsDown && v.Writes.Fails
 }
 

@@ -34,7 +34,7 @@ func newJudgedGroup(t *testing.T) (g *group) {
 	g = newGroup(t, func(st *Store) {
 		node := count
 		count++
-		judge := Judge{Store: st.ID, Source: func() *Source { return g.sources[node] }}
+		judge := Judge{Store: st.ID, Health: func() *Health { return g.sources[node].Health }}
 		st.Backend = backends.WithBreaker(st.Backend, backends.BreakerConfig{Judge: judge})
 		st.Backend = backends.Retry(st.Backend, backends.Retries{Max: 3})
 	})
@@ -46,7 +46,7 @@ func (g *group) expectVerdict(want Verdict) {
 	g.t.Helper()
 	want.Store, want.ownReadsFail = "main", want.Reads == Fails || want.Reads == Silent
 	for range 100 {
-		if got := g.Verdicts()[0]; !reflect.DeepEqual(got, want) {
+		if got := g.Health.Verdicts()[0]; !reflect.DeepEqual(got, want) {
 			g.t.Fatalf("the verdict is %+v, want %+v", got, want)
 		}
 		time.Sleep(time.Second / 10)
@@ -129,7 +129,7 @@ func TestStoreIsJudgedWithoutASecondObject(t *testing.T) {
 	for _, hitsAll := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newJudgedGroup(t)
-			g.cfg.Locations, g.answer = nil, backends.ErrUnavailable
+			g.Health.locations, g.answer = nil, backends.ErrUnavailable
 			want := Verdict{Unusable: 1, Reads: Fails}
 			if !hitsAll {
 				g.views[0].only = []string{g.image.ID}
@@ -169,7 +169,7 @@ func TestServerThatIsDownGetsOnlyProbes(t *testing.T) {
 				time.Sleep(wait)
 				g.expectVerdict(Verdict{Unusable: 1, IsDown: true, Reads: cause})
 				at := Locator(g.other.ID, g.other.Locations[0])
-				err := g.stores.ByID("main").Backend.Delete(t.Context(), at)
+				err := g.Resolver.stores.ByID("main").Backend.Delete(t.Context(), at)
 				if !errors.Is(err, backends.ErrCircuitOpen) {
 					t.Errorf("reads %s, and a deletion gets %v", cause, err)
 				}
@@ -189,7 +189,7 @@ func TestFailingReadsStopNoOtherCalls(t *testing.T) {
 		g.read(g.image)
 		time.Sleep(7 * time.Second)
 		g.expectVerdict(Verdict{Unusable: 1, Reads: Fails})
-		testkit.Must(t, g.stores.ByID("main").Backend.Delete(t.Context(), Locator(g.other.ID, g.other.Locations[0])))
+		testkit.Must(t, g.Resolver.stores.ByID("main").Backend.Delete(t.Context(), Locator(g.other.ID, g.other.Locations[0])))
 	})
 }
 
@@ -198,7 +198,7 @@ func TestTwoBadSecondsLeaveNoTrace(t *testing.T) {
 		g := newJudgedGroup(t)
 		g.setAll(failsFor(2*time.Second, backends.ErrUnavailable))
 		time.AfterFunc(1900*time.Millisecond, func() {
-			if v := g.Verdicts()[0]; v.Reads != "" {
+			if v := g.Health.Verdicts()[0]; v.Reads != "" {
 				t.Errorf("during the fault, the verdict is %+v", v)
 			}
 		})

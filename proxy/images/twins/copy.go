@@ -79,7 +79,7 @@ func (g *Guard) open(ctx context.Context, l registry.ImageLocation) (Copy, error
 
 // OpenHere opens a location with the configuration of this node. It returns ErrNoNode if other nodes answer for it.
 func (g *Guard) OpenHere(ctx context.Context, l registry.ImageLocation) (Copy, error) {
-	switch near, err := g.Origin.IsNear(ctx, l.Location); {
+	switch near, err := g.Resolver.IsNear(ctx, l.Location); {
 	case err != nil:
 		return nil, err
 	case !near:

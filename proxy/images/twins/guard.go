@@ -28,7 +28,7 @@ type Registry interface {
 type Config struct {
 	Registry Registry
 	Stores   *origin.Stores
-	Origin   *origin.Source
+	Resolver *origin.Resolver
 	Remote   OpenRemote // nil: there are no other nodes
 	NodeID   string
 	Log      *slog.Logger

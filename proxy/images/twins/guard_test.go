@@ -110,7 +110,7 @@ func (c *cloud) openStores() {
 	}
 	stores, err := origin.NewStores(list, "", false)
 	testkit.Must(c.t, err)
-	c.guard.Stores, c.guard.Origin = stores, origin.New(origin.Config{Stores: stores})
+	c.guard.Stores, c.guard.Resolver = stores, origin.New(origin.Config{Stores: stores}).Resolver
 }
 
 // expect returns the duration of the decision.

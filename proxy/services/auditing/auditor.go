@@ -56,7 +56,8 @@ type Cache interface {
 // Config configures an Auditor.
 type Config struct {
 	Registry   Registry
-	Origin     *origin.Source
+	Resolver   *origin.Resolver
+	Reader     *origin.Reader
 	Stores     *origin.Stores
 	Operations *operations.Service
 	Hashing    *hashing.Service
@@ -207,11 +208,11 @@ func (p *pass) recheckDamaged(ctx context.Context) error {
 // hasChanged reports whether a damaged object is another version than at its last audit, or has a record with which
 // this node has not compared it.
 func (p *pass) hasChanged(ctx context.Context, m image.Image, l image.Location) bool {
-	t, err := p.config.Origin.ResolveForAudit(ctx, m, l)
+	t, err := p.config.Resolver.ResolveForAudit(ctx, m, l)
 	if err != nil {
 		return false
 	}
-	info, err := p.config.Origin.StatObject(ctx, t.Resolved)
+	info, err := p.config.Resolver.StatObject(ctx, t.Resolved)
 	if err != nil {
 		return false
 	}
@@ -243,7 +244,7 @@ func (p *pass) auditListed(ctx context.Context, d registry.LocationAudit, wanted
 		return nil
 	}
 	l := m.Locations[i]
-	if duty, err := p.config.Origin.DutyFor(ctx, l); err != nil || duty == origin.NoDuty {
+	if duty, err := p.config.Resolver.DutyFor(ctx, l); err != nil || duty == origin.NoDuty {
 		return err
 	}
 	store := p.config.Stores.Of(l).ID
@@ -279,8 +280,8 @@ func (p *pass) auditListed(ctx context.Context, d registry.LocationAudit, wanted
 
 // failsOnlyHere finds faults such as a refused key. Each audit of this node would then keep other nodes from that location.
 func (p *pass) failsOnlyHere(ctx context.Context, m image.Image, l image.Location, cause error) bool {
-	r, err := p.config.Origin.ResolveLocation(ctx, m, l)
-	return err == nil && p.config.Origin.FailsOnlyHere(ctx, r, cause)
+	r, err := p.config.Resolver.ResolveLocation(ctx, m, l)
+	return err == nil && p.config.Reader.FailsOnlyHere(ctx, r, cause)
 }
 
 func (p *pass) count(r Result) {

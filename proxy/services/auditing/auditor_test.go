@@ -386,7 +386,7 @@ func TestWrongCopiesAreNotUsed(t *testing.T) {
 	m := b.add(data)
 	m = origintest.AddLocation(t, b.reg, m, "second", b.second, data)
 	b.run(2, 0)
-	r, err := b.source.ResolveLocation(t.Context(), m, m.Locations[0])
+	r, err := b.source.Resolver.ResolveLocation(t.Context(), m, m.Locations[0])
 	testkit.Must(t, err)
 	b.cache.AddChunk(r.Object.Key, 1, flip(data[64:128], 3))
 	b.main.Damage(m.ID, flip(data, 70))
@@ -551,7 +551,7 @@ func TestDamageThatAClientReadsIsRepairedAtOnce(t *testing.T) {
 	b.config.Period = 100 * time.Hour
 	b.main.Damage(m.ID, flip(data, 70))
 	b.run(0, 0)
-	r, err := b.source.ResolveLocation(t.Context(), m, m.Locations[0])
+	r, err := b.source.Resolver.ResolveLocation(t.Context(), m, m.Locations[0])
 	testkit.Must(t, err)
 	for range 3 {
 		b.ReportWrongChunk(r.Object)
@@ -575,9 +575,9 @@ func TestMissingObjectThatAClientReadsIsStoredAgainAtOnce(t *testing.T) {
 	b.config.Period = 100 * time.Hour
 	read := func(m image.Image) {
 		t.Helper()
-		r, err := b.source.ResolveLocation(t.Context(), m, m.Locations[0])
+		r, err := b.source.Resolver.ResolveLocation(t.Context(), m, m.Locations[0])
 		testkit.Must(t, err)
-		got, err := origintest.ReadObject(t.Context(), b.source, r.Object, 0, r.Object.Size)
+		got, err := origintest.ReadObject(t.Context(), b.source.Reader, r.Object, 0, r.Object.Size)
 		if err != nil || !bytes.Equal(got, data) {
 			t.Fatalf("%d bytes, %v", len(got), err)
 		}

@@ -49,7 +49,7 @@ func unreadable(err error) outcome {
 
 // find loads the known facts about the location, and asks the store for the object.
 func (e *examination) find(ctx context.Context) (err error) {
-	e.t, err = e.config.Origin.ResolveForAudit(ctx, e.m, e.l)
+	e.t, err = e.config.Resolver.ResolveForAudit(ctx, e.m, e.l)
 	if errors.Is(err, backends.ErrNotFound) {
 		e.missing = true // no node has ever read it
 		return nil
@@ -57,14 +57,14 @@ func (e *examination) find(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	e.now, err = e.config.Origin.StatObject(ctx, e.t.Resolved)
+	e.now, err = e.config.Resolver.StatObject(ctx, e.t.Resolved)
 	if errors.Is(err, backends.ErrNotFound) {
 		e.missing, err = true, nil
 	}
 	if err != nil || !e.t.Hashed {
 		return err
 	}
-	e.manifest, err = loadManifest(ctx, e.config.Origin, e.t.Object, e.config.Geometry)
+	e.manifest, err = loadManifest(ctx, e.config.Resolver, e.t.Object, e.config.Geometry)
 	return err
 }
 
@@ -127,7 +127,7 @@ func (e *examination) matchRecord(ctx context.Context) (matches bool, err error)
 		return false, err
 	}
 	o := e.current().Object
-	o.Key = e.config.Origin.LocationKey(e.m, e.l, o.Size, o.Validator) // a content key may belong to other data
+	o.Key = e.config.Resolver.LocationKey(e.m, e.l, o.Size, o.Validator) // a content key may belong to other data
 	return true, e.config.Hashing.SaveDigests(ctx, e.m, e.l, o, d)
 }
 
@@ -256,7 +256,7 @@ func (e *examination) confirm(ctx context.Context) error {
 		if err := e.config.Registry.ReplacePin(ctx, p); err != nil {
 			return err
 		}
-		e.config.Origin.Forget(e.l.ID)
+		e.config.Resolver.Forget(e.l.ID)
 	}
 	if e.known || e.t.Pin.Corrupt {
 		e.config.Log.InfoContext(ctx, "the damaged data of an image is correct again", "image", e.m.ID, "location", e.l.ID, "store", e.t.Store.ID)
@@ -298,7 +298,7 @@ func (e *examination) mark(ctx context.Context) error {
 	if e.missing || isOther || p == e.t.Pin {
 		return nil
 	}
-	defer e.config.Origin.Forget(e.l.ID)
+	defer e.config.Resolver.Forget(e.l.ID)
 	p.Identity = e.l.Identity(e.m.ID)
 	return e.config.Registry.ReplacePin(ctx, p)
 }

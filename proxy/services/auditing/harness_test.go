@@ -52,7 +52,7 @@ type bench struct {
 	t            *testing.T
 	reg          registry.Registry
 	main, second *mem.Store
-	source       *origin.Source
+	source       *origin.Parts
 	operations   *operations.Service
 	cache        *peers
 	log          bytes.Buffer
@@ -86,15 +86,19 @@ func newBench(t *testing.T, change func(*settings)) *bench {
 	b.source = origin.New(origin.Config{Registry: b.reg, Images: b.reg, Stores: c.Config.Stores, Clustered: c.Clustered, NodeID: c.NodeID, Secret: []byte("secret"), Share: "verified", Geometry: geometry, OnMissing: func(imageID string, locationID int64) {
 		b.ReportMissing(imageID, locationID)
 	}, Near: c.Near, HasNodes: c.HasNodes})
-	b.cache.Source = b.source
+	b.cache.Source = b.source.Reader
 	c.Hashing = hashing.New(hashing.Config{
-		Registry: b.reg, Origin: b.source, Stores: c.Config.Stores, Cache: &b.cache.Cache, Limit: c.HashLimit, Geometry: geometry, HashAlgo: "sha512",
+		Registry: b.reg, Resolver: b.source.Resolver, Reader: b.source.Reader,
+		Stores: c.Config.Stores, Cache: &b.cache.Cache, Limit: c.HashLimit, Geometry: geometry, HashAlgo: "sha512",
 	})
 	b.operations, err = operations.New(operations.Config{
-		Registry: b.reg, Origin: b.source, Stores: c.Config.Stores, Hashing: c.Hashing, HashLimit: c.HashLimit, Geometry: geometry, Limits: image.DefaultLimits(), HashAlgo: "sha512", NodeID: c.NodeID,
+		Registry: b.reg, Resolver: b.source.Resolver, Reader: b.source.Reader,
+		Stores: c.Config.Stores, Hashing: c.Hashing, HashLimit: c.HashLimit, Geometry: geometry,
+		Limits: image.DefaultLimits(), HashAlgo: "sha512", NodeID: c.NodeID,
 	})
 	testkit.Must(t, err)
-	c.Config.Registry, c.Origin, c.Operations = b.reg, b.source, b.operations
+	c.Resolver, c.Reader = b.source.Resolver, b.source.Reader
+	c.Config.Registry, c.Operations = b.reg, b.operations
 	b.Auditor = New(c.Config)
 	t.Cleanup(func() {
 		testkit.Must(t, errors.Join(c.Hashing.Close(context.Background()), b.source.Close(context.Background())))
@@ -132,9 +136,9 @@ func (b *bench) record(m image.Image) image.Image {
 func (b *bench) read(m image.Image, location int) ([]byte, error) {
 	var w bytes.Buffer
 	m = b.record(m)
-	r, err := b.source.ResolveLocation(b.t.Context(), m, m.Locations[location])
+	r, err := b.source.Resolver.ResolveLocation(b.t.Context(), m, m.Locations[location])
 	if err == nil {
-		_, err = b.source.ReadAll(b.t.Context(), r, &w)
+		_, err = b.source.Reader.ReadAll(b.t.Context(), r, &w)
 	}
 	return w.Bytes(), err
 }
@@ -154,7 +158,7 @@ func (b *bench) checkLocations(m image.Image, data []byte, n int) {
 // cacheChunks adds chunks of an image to the cache.
 func (b *bench) cacheChunks(m image.Image, indexes ...int) {
 	b.t.Helper()
-	r, err := b.source.ResolveForAudit(b.t.Context(), m, m.Locations[0])
+	r, err := b.source.Resolver.ResolveForAudit(b.t.Context(), m, m.Locations[0])
 	testkit.Must(b.t, err)
 	for _, i := range indexes {
 		b.cache.AddChunk(r.Object.Key, i, data[i*64:min(len(data), (i+1)*64)])

@@ -41,7 +41,7 @@ func TestDisturbedReadAddsNoHash(t *testing.T) {
 	var s disturbed
 	b := newBench(t, func(c *settings) { s.Store, c.Stores[0].Backend = c.Stores[0].Backend, &s })
 	m := origintest.AddGlanceImage(t, b.reg, b.main, data, nil)
-	r, err := b.source.ResolveLocation(t.Context(), m, m.Locations[0])
+	r, err := b.source.Resolver.ResolveLocation(t.Context(), m, m.Locations[0])
 	testkit.Must(t, err)
 	d := b.config.Hashing.NewDigestsFor(m, r.Object)
 	_, err = d.Write(data)

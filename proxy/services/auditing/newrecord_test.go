@@ -75,7 +75,7 @@ func TestMarkEndsWhenTheRecordMatches(t *testing.T) {
 
 			b.describe(m, later)
 			now := b.record(m)
-			if isNew, err := b.source.HasNewRecord(t.Context(), now, now.Locations[0]); !isNew || err != nil {
+			if isNew, err := b.source.Resolver.HasNewRecord(t.Context(), now, now.Locations[0]); !isNew || err != nil {
 				t.Errorf("the record is not new: %v", err)
 			}
 			if !readsFirst {

@@ -25,7 +25,7 @@ func TestAuditAndRepairUseParallelRequests(t *testing.T) {
 				c.Period = time.Hour
 			})
 			b.main = parts.Store
-			b.source.SetBuffers(origin.NewCommandMemory(geometry.ChunkSize))
+			b.source.Reader.SetBuffers(origin.NewCommandMemory(geometry.ChunkSize))
 			m := origintest.AddLocation(t, b.reg, b.add(large), "second", b.second, large)
 			b.run(0, 0)
 			time.Sleep(2 * time.Hour)
@@ -59,7 +59,7 @@ func (s *decaying) Create(ctx context.Context, key string, size int64) (backends
 func TestRepairComparesEachChunkAgain(t *testing.T) {
 	var s decaying
 	b := newBench(t, func(c *settings) { s.Store, c.Stores[0].Backend = c.Stores[0].Backend, &s })
-	b.source.SetBuffers(origin.NewCommandMemory(geometry.ChunkSize))
+	b.source.Reader.SetBuffers(origin.NewCommandMemory(geometry.ChunkSize))
 	m := origintest.AddLocation(t, b.reg, b.add(data), "second", b.second, data)
 	b.run(2, 0)
 	b.main.Damage(m.ID, flip(data, 70))

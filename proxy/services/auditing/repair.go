@@ -30,7 +30,7 @@ func (e *examination) repair(ctx context.Context, wrong []int) outcome {
 	}
 	lost := e.isLost()
 	if lost {
-		switch other, err := e.config.Origin.FindCopyInStore(ctx, e.m, e.l); {
+		switch other, err := e.config.Resolver.FindCopyInStore(ctx, e.m, e.l); {
 		case err != nil:
 			return unreadable(err)
 		case other != 0 && e.missing:
@@ -126,7 +126,7 @@ func (e *examination) copyCorrect(
 	}}
 	off := g.ChunkOffset(first)
 	// After an error of the read, there may still be a copy.
-	_, _ = e.config.Origin.ReadRange(ctx, from, off, min(g.ChunkOffset(end), size)-off, pause.NewWriter(ctx, c))
+	_, _ = e.config.Reader.ReadRange(ctx, from, off, min(g.ChunkOffset(end), size)-off, pause.NewWriter(ctx, c))
 	return c.Index, err
 }
 
@@ -137,7 +137,7 @@ func (e *examination) findChunk(ctx context.Context, index int) (data []byte, fr
 		return make([]byte, e.config.Geometry.ChunkLen(index, e.t.Object.Size)), nil, nil
 	}
 	missing := errNoCopy
-	for _, l := range e.config.Origin.InReadOrder(e.m) {
+	for _, l := range e.config.Resolver.InReadOrder(e.m) {
 		if l.ID == e.l.ID {
 			continue
 		}
@@ -163,11 +163,11 @@ func (e *examination) findChunk(ctx context.Context, index int) (data []byte, fr
 func (e *examination) readCopy(
 	ctx context.Context, l image.Location, index int,
 ) (data []byte, from *origin.Resolved, err error) {
-	near, err := e.config.Origin.IsNear(ctx, l)
+	near, err := e.config.Resolver.IsNear(ctx, l)
 	if err != nil {
 		return nil, nil, err
 	}
-	r, err := e.config.Origin.ResolveLocation(ctx, e.m, l)
+	r, err := e.config.Resolver.ResolveLocation(ctx, e.m, l)
 	if err != nil || r.Object.Size != e.t.Object.Size {
 		return nil, nil, err
 	}
@@ -199,7 +199,7 @@ func (e *examination) readCache(ctx context.Context, o chunk.Object, index int) 
 type manifest []chunk.Segment
 
 // loadManifest returns nil if the manifest is incomplete or damaged.
-func loadManifest(ctx context.Context, from *origin.Source, o chunk.Object, g chunk.Geometry) (manifest, error) {
+func loadManifest(ctx context.Context, from *origin.Resolver, o chunk.Object, g chunk.Geometry) (manifest, error) {
 	m := manifest{}
 	count := g.ChunkCount(o.Size)
 	for i := 0; i*chunk.SegmentChunks < count; i++ {
@@ -261,7 +261,7 @@ func (e *examination) readChunk(ctx context.Context, from origin.Resolved, index
 	var b bytes.Buffer
 	size := e.config.Geometry.ChunkLen(index, e.t.Object.Size)
 	b.Grow(int(size))
-	if _, err := e.config.Origin.ReadRange(ctx, from, e.config.Geometry.ChunkOffset(index), size, pause.NewWriter(ctx, &b)); err != nil {
+	if _, err := e.config.Reader.ReadRange(ctx, from, e.config.Geometry.ChunkOffset(index), size, pause.NewWriter(ctx, &b)); err != nil {
 		return nil, err
 	}
 	return e.verified(index, b.Bytes()), nil

@@ -81,7 +81,7 @@ var errInterrupted = errors.New("reported damage comes first")
 // need the last one of max_streams, and because servers end idle responses.
 func (p *pass) read(ctx context.Context, from origin.Resolved, off, end int64, w io.Writer) error {
 	for {
-		n, err := p.config.Origin.ReadRange(ctx, from, off, end-off, interruptibleWriter{p, pause.NewWriter(ctx, w)})
+		n, err := p.config.Reader.ReadRange(ctx, from, off, end-off, interruptibleWriter{p, pause.NewWriter(ctx, w)})
 		if !errors.Is(err, errInterrupted) {
 			return err
 		}

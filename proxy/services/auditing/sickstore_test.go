@@ -17,7 +17,7 @@ func TestNodeWithRefusedKeyLeavesAuditsToOthers(t *testing.T) {
 		f.Store = b.main
 		b.source.SetPeers(origintest.HealthyPeer(data))
 		for range 10 {
-			_, err := b.source.Resolve(t.Context(), b.add(data)) // in a cluster, another node finds the size
+			_, err := b.source.Resolver.Resolve(t.Context(), b.add(data)) // in a cluster, another node finds the size
 			testkit.Must(t, err)
 		}
 		time.Sleep(48 * time.Hour)

@@ -17,7 +17,7 @@ func TestUncheckedImagesAreHashedBeforeTheyAreDue(t *testing.T) {
 	damaged, inUse := b.add(data), b.add(data)
 	b.main.Damage(damaged.ID, flip(data, 100))
 	testkit.Must(t, b.reg.HoldImage(t.Context(), damaged.ID, registry.HoldName("hv1", "nova"), false))
-	r, err := b.source.ResolveLocation(t.Context(), inUse, inUse.Locations[0])
+	r, err := b.source.Resolver.ResolveLocation(t.Context(), inUse, inUse.Locations[0])
 	testkit.Must(t, err)
 	b.config.Hashing.ChunkFetched(r.Object, 0)
 	expectUnchecked := func(want int) {

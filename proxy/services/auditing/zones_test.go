@@ -18,7 +18,7 @@ func newSite(t *testing.T, hasNodes *bool) *bench {
 		c.HasNodes = func(context.Context, *origin.Store) (bool, error) { return *hasNodes, nil }
 		c.Cache = farReads{reads}
 	})
-	reads.Source = b.source
+	reads.Source = b.source.Reader
 	return b
 }
 

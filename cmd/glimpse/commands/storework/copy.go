@@ -224,7 +224,7 @@ func (c Copy) selectImages(ctx context.Context, w *storage.Admin) (list []image.
 // isReadableHere reports whether a location is outside the private folders of other nodes, which only they can copy.
 func isReadableHere(ctx context.Context, w *storage.Admin, places []image.Location) (bool, error) {
 	for _, l := range places {
-		if other, err := w.Origin.IsOnOtherNode(ctx, l); err != nil || !other {
+		if other, err := w.Resolver.IsOnOtherNode(ctx, l); err != nil || !other {
 			return err == nil, err
 		}
 	}

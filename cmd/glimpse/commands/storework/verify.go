@@ -32,7 +32,7 @@ func (c Verify) verify(ctx context.Context, w *storage.Admin, p *imageCopy, prog
 		return err
 	}
 	if p.verdict.Missing {
-		other, err := w.Origin.FindCopyInStore(ctx, p.image, p.location)
+		other, err := w.Resolver.FindCopyInStore(ctx, p.image, p.location)
 		p.isReplaced = err == nil && other != 0
 	}
 	if !p.isReplaced && w.NeedsRename(p.image, p.location) {
@@ -124,7 +124,7 @@ func reportRestored(ctx context.Context, out io.Writer, w *storage.Admin, imageI
 func (c Verify) findCopies(ctx context.Context, w *storage.Admin) (places []imageCopy, others int, err error) {
 	add := func(m image.Image) error {
 		for _, l := range w.Stores().In(m, c.Store) {
-			other, err := w.Origin.IsOnOtherNode(ctx, l)
+			other, err := w.Resolver.IsOnOtherNode(ctx, l)
 			if err != nil {
 				return err
 			}

@@ -138,7 +138,7 @@ func (a *Admin) abandonCopy(ctx context.Context, m image.Image, store string, dr
 	}
 	rest := m
 	rest.Locations = others
-	good, err := a.Origin.FindOtherCopy(ctx, rest, image.Location{})
+	good, err := a.Resolver.FindOtherCopy(ctx, rest, image.Location{})
 	if good != 0 && !dryRun {
 		err = a.DB.AbandonLocations(ctx, m.ID, store, lost, good)
 	}

@@ -139,7 +139,7 @@ func (a *Admin) readEnd(ctx context.Context, c copyRef) error {
 	if i < 0 {
 		return errors.New("the image has no such location")
 	}
-	near, err := a.Origin.IsNear(ctx, m.Locations[i])
+	near, err := a.Resolver.IsNear(ctx, m.Locations[i])
 	if err != nil {
 		return err
 	}
@@ -147,13 +147,13 @@ func (a *Admin) readEnd(ctx context.Context, c copyRef) error {
 	if st := a.Stores().Of(m.Locations[i]); !near && (st == nil || st.Zone == "" || st.Unshared) {
 		return errReadByOthers
 	}
-	r, err := a.Origin.ResolveUncached(ctx, m, m.Locations[i])
+	r, err := a.Resolver.ResolveUncached(ctx, m, m.Locations[i])
 	if err == nil {
 		off, n := int64(0), min(r.Object.Size, 4096)
 		if r.Store.Backend.Caps().Ranged {
 			off = r.Object.Size - n
 		}
-		_, err = a.Origin.ReadRange(ctx, r, off, n, io.Discard)
+		_, err = a.Reader.ReadRange(ctx, r, off, n, io.Discard)
 	}
 	if err != nil && !near {
 		return errReadByOthers

@@ -163,7 +163,7 @@ func (a *Admin) FindImageIn(ctx context.Context, store string) (found []backends
 		if len(places) == 0 || m.Size == nil || *m.Size == 0 || a.Stores().ByID(store).IsUsers(m, places[0]) {
 			return nil
 		}
-		if elsewhere, err := a.Origin.IsOnOtherNode(ctx, places[0]); err != nil || elsewhere {
+		if elsewhere, err := a.Resolver.IsOnOtherNode(ctx, places[0]); err != nil || elsewhere {
 			return err
 		}
 		found = append(found, origin.Locator(m.ID, places[0]))

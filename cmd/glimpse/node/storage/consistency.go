@@ -20,8 +20,10 @@ func (a *Admin) CheckConsistency(ctx context.Context, deleteUnused bool, found f
 		return consistency.Result{}, err
 	}
 	c := consistency.Checker{
-		Registry: a.DB, Stores: a.Stores(), NodeID: a.Origin.Reach().Node, IsElsewhere: a.Origin.IsOnOtherNode, DeleteUnused: deleteUnused, Found: found,
-		CountUnusedCached: opsapi.AllCaches{Config: a.owner.Config, DB: a.DB}.CountUnused, Restored: restored, CheckName: a.findNameProblem, IsFar: a.Origin.IsFar,
+		Registry: a.DB, Stores: a.Stores(), NodeID: a.Resolver.Reach().Node, IsElsewhere: a.Resolver.IsOnOtherNode,
+		DeleteUnused: deleteUnused, Found: found,
+		CountUnusedCached: opsapi.AllCaches{Config: a.owner.Config, DB: a.DB}.CountUnused, Restored: restored,
+		CheckName: a.findNameProblem, IsFar: a.Resolver.IsFar,
 		Clustered: a.owner.Config.IsClustered(), MayDelete: a.Twins().MayDelete, HasNewRecord: a.hasNewRecord,
 	}
 	records, err := a.DB.CheckRecords(ctx, ReadTrace(a.owner.Config))
@@ -45,7 +47,7 @@ func (a *Admin) hasNewRecord(ctx context.Context, l registry.ImageLocation) (boo
 	if err != nil {
 		return false, err
 	}
-	return a.Origin.HasNewRecord(ctx, m, l.Location)
+	return a.Resolver.HasNewRecord(ctx, m, l.Location)
 }
 
 func (a *Admin) findNameProblem(ctx context.Context, imageID, store string) (consistency.NameProblem, error) {

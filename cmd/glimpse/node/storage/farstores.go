@@ -58,7 +58,7 @@ func (s *Stores) openFarStores() {
 	f.Service = farstore.New(farstore.Config{
 		Registry: s.DB, NodeID: s.NodeID, Zone: c.Node.Zone, Dial: f.dial, IsMember: f.isMember, Tasks: f.storeTasks,
 		SendRate: s.SendRate, IsClient: c.Node.Role == "client", SizeCap: int64(c.API.ImageSizeCap),
-		Origin: s.source.Load,
+		Reader: func() *origin.Reader { return s.source.Load().Reader },
 	})
 	for i := range s.list {
 		f.wrap(&s.list[i])

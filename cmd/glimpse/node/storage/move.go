@@ -130,7 +130,7 @@ func (a *Admin) verifyNewCopy(
 	ctx context.Context, m image.Image, l image.Location, from string, progress func(int),
 ) error {
 	to := a.Stores().NameOf(l)
-	if elsewhere, err := a.Origin.IsOnOtherNode(ctx, l); err != nil {
+	if elsewhere, err := a.Resolver.IsOnOtherNode(ctx, l); err != nil {
 		return err
 	} else if elsewhere {
 		return a.ExplainOtherNode(ctx, m, to)
@@ -156,12 +156,12 @@ func (a *Admin) verifyNewCopy(
 func (a *Admin) haveSameData(ctx context.Context, m image.Image, x, y image.Location) (bool, error) {
 	var sums [2][]byte
 	for i, l := range []image.Location{x, y} {
-		r, err := a.Origin.ResolveUncached(ctx, m, l)
+		r, err := a.Resolver.ResolveUncached(ctx, m, l)
 		if err != nil {
 			return false, err
 		}
 		h := sha256.New()
-		if _, err := a.Origin.ReadAll(ctx, r, h); err != nil {
+		if _, err := a.Reader.ReadAll(ctx, r, h); err != nil {
 			return false, err
 		}
 		sums[i] = h.Sum(nil)

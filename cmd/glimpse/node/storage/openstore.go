@@ -22,7 +22,7 @@ func (s *Stores) openStore(ctx context.Context, id string) (origin.Store, error)
 	if err != nil {
 		return origin.Store{}, err
 	}
-	oc.Judge, oc.ChunkSize = origin.Judge{Store: id, Source: s.source.Load}, s.Settings.Geometry.ChunkSize
+	oc.Judge, oc.ChunkSize = origin.Judge{Store: id, Health: s.health}, s.Settings.Geometry.ChunkSize
 	oc.KeepData = s.Config.Trial
 	//mutate:delete cmd/glimpse/commands.TestTemporaryFolderTakesNoUploads
 	oc.ReadOnly = oc.ReadOnly || s.Config.IsTemporary(oc)

@@ -79,7 +79,7 @@ func (a *Admin) findMissing(ctx context.Context, m image.Image) (missing []image
 		if st == nil || !origin.IsReadable(l) {
 			continue
 		}
-		if elsewhere, err := a.Origin.IsOnOtherNode(ctx, l); err != nil {
+		if elsewhere, err := a.Resolver.IsOnOtherNode(ctx, l); err != nil {
 			return nil, err
 		} else if elsewhere {
 			return nil, a.ExplainOtherNode(ctx, m, st.ID)
@@ -117,7 +117,7 @@ func (a *Admin) compareObject(
 	}
 	object := origin.Resolved{Store: st, Locator: at, Object: chunk.Object{Size: info.Size, Validator: info.Validator}}
 	sum := hashing.NewHash(algorithm)
-	if _, err := a.Origin.ReadAll(ctx, object, sum); err != nil {
+	if _, err := a.Reader.ReadAll(ctx, object, sum); err != nil {
 		return info, err
 	}
 	//mutate:false cmd/glimpse/commands.TestRestoredImagesGetTheirObjectsBack

@@ -16,7 +16,7 @@ import (
 //
 //   - A node reads records through its cache, asks its cluster, reports missing data to its auditor, and has a log.
 //   - A command reads the database itself.
-func (s *Stores) OpenOrigin(c origin.Config) *origin.Source {
+func (s *Stores) OpenOrigin(c origin.Config) *origin.Parts {
 	c.Stores, c.NodeID = s.index, s.NodeID
 	c.Near, c.Clustered = zoneFilter(s.Config), s.Config.IsClustered()
 	c.Secret, c.Geometry = s.Settings.Secret, s.Settings.Geometry
@@ -29,11 +29,20 @@ func (s *Stores) OpenOrigin(c origin.Config) *origin.Source {
 	return s.source.Load()
 }
 
+// health returns nil before OpenOrigin.
+func (s *Stores) health() *origin.Health {
+	if parts := s.source.Load(); parts != nil {
+		return parts.Health
+	}
+	return nil
+}
+
 // OpenOperations follows OpenOrigin, and completes c in the same way. Only a node has a cache, hashing in the background,
 // quotas, certificates of signed images, delayed deletion and TempDir.
 func (s *Stores) OpenOperations(c operations.Config) (*Admin, error) {
 	api := s.Config.API
-	c.Origin, c.Stores, c.NodeID, c.Geometry = s.source.Load(), s.index, s.NodeID, s.Settings.Geometry
+	c.Resolver, c.Reader = s.source.Load().Resolver, s.source.Load().Reader
+	c.Stores, c.NodeID, c.Geometry = s.index, s.NodeID, s.Settings.Geometry
 	//mutate:replace cmd/glimpse/node.TestConfiguredChecksApplyToUploads api.HashingAlgorithm => "sha512"
 	c.Limits, c.HashAlgo = api.ImageLimits(), api.HashingAlgorithm
 	//mutate:replace cmd/glimpse/node.TestConfiguredChecksApplyToUploads api.RequireImageFormatMatch => false
@@ -47,7 +56,7 @@ func (s *Stores) OpenOperations(c operations.Config) (*Admin, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &Admin{Service: service, Origin: c.Origin, DB: s.DB, owner: s}
+	a := &Admin{Service: service, Resolver: c.Resolver, Reader: c.Reader, DB: s.DB, owner: s}
 	if s.far != nil {
 		s.far.admin = a
 	}
@@ -65,7 +74,7 @@ func (s *Stores) OpenOperations(c operations.Config) (*Admin, error) {
 func (s *Stores) openForCommand(leftData *slog.Logger) (*Admin, error) {
 	source := s.OpenOrigin(origin.Config{Registry: s.DB, Images: s.DB})
 	s.OnClose(source.Close)
-	source.SetBuffers(origin.NewCommandMemory(s.Settings.Geometry.ChunkSize))
+	source.Reader.SetBuffers(origin.NewCommandMemory(s.Settings.Geometry.ChunkSize))
 	//mutate:replace cmd/glimpse/commands.TestCommandsWarnOfDataThatStaysInItsStore leftData.Handler() => slog.DiscardHandler
 	log := slog.New(onlyErrors{leftData.Handler()})
 	c := operations.Config{HashLimit: hashing.NewLimit(runtime.GOMAXPROCS(0)), Log: log}

@@ -56,8 +56,8 @@ type Stores struct {
 	index     *origin.Stores        // also has the stores that other nodes have recorded
 	places    map[string]open.Place // of the stores with a zone
 	far       *farStores
-	directory *storeDirectory               // nil: no cluster
-	source    atomic.Pointer[origin.Source] // nil before OpenOrigin
+	directory *storeDirectory              // nil: no cluster
+	source    atomic.Pointer[origin.Parts] // nil before OpenOrigin
 }
 
 func newStores(p Process) *Stores { return &Stores{Process: p, places: map[string]open.Place{}} }
@@ -100,8 +100,8 @@ func (s *Stores) Index() *origin.Stores { return s.index }
 
 // Verdicts says which stores are sick. It does no I/O.
 func (s *Stores) Verdicts() []origin.Verdict {
-	if source := s.source.Load(); source != nil {
-		return source.Verdicts()
+	if health := s.health(); health != nil {
+		return health.Verdicts()
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 
 // Survey is consistency.Survey for a running node.
 func (a *Admin) Survey(ctx context.Context) (consistency.Places, error) {
-	return consistency.Survey{Registry: a.DB, Stores: a.Stores(), IsNear: a.Origin.IsNear}.Run(ctx)
+	return consistency.Survey{Registry: a.DB, Stores: a.Stores(), IsNear: a.Resolver.IsNear}.Run(ctx)
 }
 
 // SurveyAlone is consistency.Survey without a node. It changes nothing, and needs only the tables of Glance.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"sync"
 	"time"
 
 	"glimpse/cachestore/chunk"
@@ -28,7 +27,7 @@ type Registry interface {
 	UploadNode(ctx context.Context, imageID string) (node string, err error)
 }
 
-// Config configures a Source.
+// Config configures the Parts.
 type Config struct {
 	Registry  Registry
 	Images    Images
@@ -54,39 +53,43 @@ type Config struct {
 	Log       *slog.Logger // nil: no log
 }
 
-// Source reads images from their stores. It implements chunk.Source and cachestore.Manifests.
-type Source struct {
-	cfg              Config
-	stores           *Stores
-	resolved         *lru.Cache[int64, resolvedEntry] // by the row ids of locations
-	failures         *lru.Cache[int64, time.Time]     // when locations that have failed are read first again
-	judged           *lru.Cache[int64, string]        // the MarkKey with which marked data was wrong again
-	wrongChunks      *lru.Cache[storedChunk, time.Time]
-	accesses         *lru.Cache[accessKey, *access]
-	tasks            tasks
-	damagedManifests sync.Map // keys of manifests
-	transferWidths   sync.Map // by the ids of stores
-	unsaved          unsavedHashes
-	buffers          Buffers      // see SetBuffers
-	loadManifest     LoadManifest // nil: see SetLoadManifest
-	peers            Peers        // nil: see SetPeers
-	checkChanged     CheckChanged // nil: see SetCheckChanged
+// Parts are the three parts of this package. The Reader uses the Resolver, and both use the Health. Only the code that
+// builds a node or a command needs all three.
+type Parts struct {
+	Resolver *Resolver
+	Reader   *Reader
+	Health   *Health
+
+	tasks *tasks
 }
 
-// maxWrongChunks are remembered, each one only for its next attempts.
-const maxWrongChunks = 1000
-
-// New returns a Source.
-func New(c Config) *Source {
+// New returns the connected parts. The caller closes them.
+func New(c Config) *Parts {
 	c.Geometry = cmp.Or(c.Geometry, chunk.DefaultGeometry)
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
-	s := &Source{cfg: c, stores: c.Stores, resolved: newLRU[resolvedEntry](), failures: newLRU[time.Time]()}
-	s.judged, s.buffers = newLRU[string](), noBuffers{}
-	s.wrongChunks, _ = lru.New[storedChunk, time.Time](maxWrongChunks)
-	s.accesses, _ = lru.New[accessKey, *access](maxAccesses) // fails only for a size of 0
-	s.tasks.ctx, s.tasks.cancel = context.WithCancel(context.Background())
-	return s
+	t := &tasks{}
+	t.ctx, t.cancel = context.WithCancel(context.Background())
+	health := &Health{
+		stores: c.Stores, images: c.Images, locations: c.Locations, nodeID: c.NodeID, isClustered: c.Clustered,
+		isNear: c.isNearStore, isRunning: c.IsRunning, log: c.Log, tasks: t, failures: newLRU[time.Time](),
+	}
+	health.accesses, _ = lru.New[accessKey, *access](maxAccesses) // fails only for a size of 0
+	resolver := &Resolver{
+		cfg: c, stores: c.Stores, health: health, tasks: t, resolved: newLRU[resolvedEntry](), judged: newLRU[string](),
+	}
+	reader := &Reader{
+		resolver: resolver, health: health, stores: c.Stores, geometry: c.Geometry, nodeID: c.NodeID,
+		isNear: c.isNearStore, onMissing: c.OnMissing, buffers: noBuffers{},
+	}
+	reader.wrongChunks, _ = lru.New[storedChunk, time.Time](maxWrongChunks)
+	return &Parts{Resolver: resolver, Reader: reader, Health: health, tasks: t}
 }
+
+// SetPeers comes before the first read on a node of a cluster.
+func (p *Parts) SetPeers(peers Peers) { p.Resolver.peers, p.Reader.peers = peers, peers }
+
+// Close cancels the first requests to stores and the probes that are still running, and waits for them.
+func (p *Parts) Close(ctx context.Context) error { return p.tasks.close(ctx) }
 
 // newLRU returns a cache for facts about locations. One query or request finds each of them again.
 func newLRU[V any]() *lru.Cache[int64, V] {
@@ -95,22 +98,4 @@ func newLRU[V any]() *lru.Cache[int64, V] {
 		panic(err) // the size is greater than 0
 	}
 	return c
-}
-
-// SetPeers comes before the first read on a node of a cluster.
-func (s *Source) SetPeers(p Peers) { s.peers = p }
-
-// Close cancels the first requests to stores and the probes that are still running, and waits for them.
-func (s *Source) Close(ctx context.Context) error { return s.tasks.close(ctx) }
-
-// Forget removes a location from the memory of this node.
-func (s *Source) Forget(locationID int64) { s.resolved.Remove(locationID) }
-
-// Uploader returns the node that received the upload of an object's image, or "" if it got its data in another way.
-func (s *Source) Uploader(ctx context.Context, o chunk.Object) (node string, err error) {
-	id, _, err := parseRef(o.Ref)
-	if err != nil {
-		return "", err
-	}
-	return s.cfg.Registry.UploadNode(ctx, id)
 }
