@@ -71,7 +71,7 @@ func (c *change) noteBody(part []byte, limit int) {
 // noteUpstreamRecord reads the record with the caller's token, because nobody can tell the name after a deletion.
 // After a failure, the change goes on, and its line has no name.
 func (r *request) noteUpstreamRecord() {
-	works, _ := r.server.cfg.Upstream.Reachable()
+	works, _ := r.server.cfg.Upstream.Client.Reachable()
 	if !works || r.change == nil || !image.IsID(r.change.image) {
 		return
 	}
@@ -80,7 +80,7 @@ func (r *request) noteUpstreamRecord() {
 	q := upstream.Request{Method: http.MethodGet, Target: "/v2/images/" + r.change.image, Header: r.forwardedHeaders()}
 	q.Header.Del("Accept-Encoding")
 	q.Header.Del("Content-Type")
-	if resp, err := r.server.cfg.Upstream.Forward(ctx, q); err == nil {
+	if resp, err := r.server.cfg.Upstream.Forwarder.Forward(ctx, q); err == nil {
 		defer resp.Body.Close()
 		if resp.StatusCode == http.StatusOK {
 			_ = json.UnmarshalRead(io.LimitReader(resp.Body, maxForwardedJSON), &r.change.before)

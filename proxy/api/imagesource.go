@@ -89,7 +89,10 @@ func (s registryImages) openFile(ctx context.Context, m image.Image, isForDownlo
 const hostPatience = 12 * time.Second
 
 // upstreamImages answers for a node in front of another Image service.
-type upstreamImages struct{ *upstream.Service }
+type upstreamImages struct {
+	downloads *upstream.Downloads
+	disks     *upstream.Disks
+}
 
 func (u upstreamImages) load(r *request) (image.Image, error) {
 	id, err := r.pathParam("id")
@@ -104,7 +107,7 @@ func (u upstreamImages) load(r *request) (image.Image, error) {
 	late := image.Errorf(image.Unavailable, "The Image service behind this node does not answer.")
 	ctx, cancel := context.WithTimeoutCause(r.ctx, hostPatience, late)
 	defer cancel()
-	f, ok, err := u.File(ctx, upstream.Download{ImageID: id, Caller: r.caller, Header: r.headers()})
+	f, ok, err := u.downloads.File(ctx, upstream.Download{ImageID: id, Caller: r.caller, Header: r.headers()})
 	if err == nil && !ok {
 		err = imageNotFound(id)
 	}
@@ -112,21 +115,21 @@ func (u upstreamImages) load(r *request) (image.Image, error) {
 	return f.Image, err
 }
 
-func (u upstreamImages) withdrawn(id string) (image.Image, bool) { return u.WithdrawnImage(id) }
+func (u upstreamImages) withdrawn(id string) (image.Image, bool) { return u.disks.WithdrawnImage(id) }
 
 func (u upstreamImages) outlivesDeletion(ctx context.Context, id string, mayCopy bool) bool {
 	if !mayCopy {
-		return u.IsCopied(ctx, id)
+		return u.disks.IsCopied(ctx, id)
 	}
-	return u.HasCopy(ctx, id)
+	return u.disks.HasCopy(ctx, id)
 }
 
 func (u upstreamImages) forGuests(ctx context.Context, m image.Image) image.Image {
-	return u.ForGuests(ctx, m)
+	return u.disks.ForGuests(ctx, m)
 }
 
 func (u upstreamImages) openFile(_ context.Context, m image.Image, _ bool) (imageFile, error) {
-	f := u.FileOf(m)
+	f := u.downloads.FileOf(m)
 	return imageFile{
 		File: rawdisk.File{Key: f.Key(), Size: *m.Size, Open: f.Open, Segment: f.Segment, ChunkSize: f.ChunkSize()},
 		etag: f.ETag, rejected: f.Rejected(), check: f.Check,

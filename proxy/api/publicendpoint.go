@@ -118,7 +118,7 @@ var answeredLink = regexp.MustCompile(`(^|"(?:href|temp_url)": ?")https?://[^"]*
 // replaceUpstreamLinks lets the links in a response of the upstream service lead to this node.
 func (r *request) replaceUpstreamLinks(text []byte) []byte {
 	endpoint := r.publicEndpoint()
-	text = r.server.cfg.Upstream.ReplaceLinks(text, endpoint)
+	text = r.server.cfg.Upstream.Client.ReplaceLinks(text, endpoint)
 	if r.server.cfg.PublicEndpoint != "" { // the upstream service may have its own public address
 		return answeredLink.ReplaceAll(text, []byte("${1}"+strings.ReplaceAll(endpoint, "$", "$$")+"${2}"))
 	}

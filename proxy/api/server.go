@@ -243,7 +243,7 @@ func New(c Config) (*Server, error) {
 	if c.Upstream == nil {
 		s.images, handler, expect = registryImages{s}, c.CORS.handle(s.newHandler()), s.handleExpect
 	} else {
-		s.images, handler = upstreamImages{c.Upstream}, s.newUpstreamHandler()
+		s.images, handler = upstreamImages{c.Upstream.Downloads, c.Upstream.Disks}, s.newUpstreamHandler()
 	}
 	s.http = &fasthttp.Server{
 		//mutate:replace cmd/glimpse/node.TestUnreachableNodeFailsNoDownload s.noteArrivals(handler) => handler

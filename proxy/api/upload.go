@@ -223,7 +223,7 @@ func (r *request) beginForwardedUpload() error {
 		return err
 	}
 	id, _ := r.uploadTarget()
-	return r.server.cfg.Upstream.BeginUpload(r.ctx, id, r.uploadRequest(size))
+	return r.server.cfg.Upstream.Forwarder.BeginUpload(r.ctx, id, r.uploadRequest(size))
 }
 
 // awaitUpstream lets an upload wait for the end of an outage of the upstream service.
@@ -231,7 +231,7 @@ func (r *request) awaitUpstream() error {
 	if !r.sendsImage() {
 		return nil
 	}
-	return r.outlastOutage(func() error { return r.server.cfg.Upstream.CheckOutage(r.ctx) })
+	return r.outlastOutage(func() error { return r.server.cfg.Upstream.Client.CheckOutage(r.ctx) })
 }
 
 // outlastOutage calls fn again while Keystone or the database do not answer, if the client is sending an image. It returns the

@@ -104,7 +104,7 @@ func (s *Server) limited(fn handlerFunc) handlerFunc {
 			return err
 		}
 		//mutate:false TestRequestsAreForwardedUnchanged
-		if s.cfg.Upstream.HasPassed(r.headerValues("Via")) {
+		if s.cfg.Upstream.Client.HasPassed(r.headerValues("Via")) {
 			writeError(r.http, fasthttp.StatusLoopDetected, "The address in registry.url leads back to this node.")
 			return nil
 		}
@@ -126,7 +126,7 @@ func downloadFromUpstream(r *request) error {
 	r.caller = caller
 	id, _ := r.http.UserValue("id").(string)
 	wait := meter.Begin(r.ctx, meter.Database)
-	f, ok, err := r.server.cfg.Upstream.File(r.ctx, upstream.Download{ImageID: id, Caller: caller, Header: r.headers()})
+	f, ok, err := r.server.cfg.Upstream.Downloads.File(r.ctx, upstream.Download{ImageID: id, Caller: caller, Header: r.headers()})
 	wait.End()
 	if err != nil {
 		return err
@@ -164,7 +164,7 @@ func readFromUpstream(r *request) error {
 	}
 	r.caller = caller
 	wait := meter.Begin(r.ctx, meter.Database)
-	resp, ok, err := r.server.cfg.Upstream.Read(r.ctx, upstream.Request{Target: target, Header: r.headers()}, caller)
+	resp, ok, err := r.server.cfg.Upstream.Responses.Read(r.ctx, upstream.Request{Target: target, Header: r.headers()}, caller)
 	wait.End()
 	if err != nil {
 		return err
@@ -216,7 +216,7 @@ func forwardChange(r *request) error {
 	s := r.server
 	defer clientconn.CancelOnDisconnect(ctx, r.http.Conn(), func(cause error) {
 		for pause.For(ctx, time.Second) == nil {
-			if s.endsConnections.Load() && s.cfg.Upstream.IsSilent() {
+			if s.endsConnections.Load() && s.cfg.Upstream.Client.IsSilent() {
 				cancel(cause)
 			}
 		}
@@ -255,7 +255,7 @@ func (r *request) forwardDownload(file *upstream.File) error {
 	// The body of the response is sent after the handler has returned.
 	ctx, cancel := context.WithCancel(r.traceCtx)
 	detach := context.AfterFunc(r.ctx, cancel)
-	resp, err := r.server.cfg.Upstream.Forward(ctx, q)
+	resp, err := r.server.cfg.Upstream.Forwarder.Forward(ctx, q)
 	wait.End()
 	if err == nil {
 		if resp.StatusCode < http.StatusMultipleChoices {

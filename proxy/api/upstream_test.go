@@ -36,7 +36,7 @@ func newForwardingNode(t *testing.T, tempDir string, other http.HandlerFunc, cha
 			fn(c)
 		}
 	})
-	up.Bind(clientCache{n.cache, n.cache.NewLevel("client", up)})
+	up.Cached.Bind(clientCache{n.cache, n.cache.NewLevel("client", up.Readers)})
 	return n
 }
 

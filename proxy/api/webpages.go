@@ -163,7 +163,7 @@ func (r *request) checkWebPage() error {
 	}
 	accepted, behindProxy := g.Accepts(host, r.headerValues, cfg.CORS.AllowedOrigin), g.BehindProxy
 	if !accepted && cfg.Upstream != nil {
-		needs, err := cfg.Upstream.Needs(r.ctx)
+		needs, err := cfg.Upstream.Client.Needs(r.ctx)
 		if err != nil || needs == upstream.Credentials {
 			return err
 		}

@@ -13,6 +13,8 @@ import (
 
 	"glimpse/proxy/access/identity"
 	"glimpse/registry/image"
+
+	lru "github.com/hashicorp/golang-lru/v2"
 )
 
 const (
@@ -49,60 +51,69 @@ type Download struct {
 	Header  http.Header
 }
 
-// File returns the data of an image if the caller may download it. Without ok, the request must be forwarded.
-func (s *Service) File(ctx context.Context, q Download) (f File, ok bool, err error) {
-	c, ok := newClient(q.Header, q.Caller)
+// permissions remembers which identities may download an image, and asks the upstream service about all others.
+type permissions struct {
+	cfg     *settings
+	tasks   *tasks
+	client  *Client
+	images  *imageTable
+	granted *lru.Cache[accessKey, time.Time] // when the upstream service permitted a download
+}
+
+// permit returns the record of an image if the caller may download it. Without ok, the request must be forwarded.
+func (p *permissions) permit(ctx context.Context, q Download) (r record, ok bool, err error) {
+	c, ok := newSender(q.Header, q.Caller)
 	if !ok {
-		return File{}, false, nil
+		return record{}, false, nil
 	}
 	//mutate:replace cmd/glimpse/node.TestNodeInFrontSharesNothingWithOtherCallers c.identity => [32]byte{}
 	key := accessKey{q.ImageID, c.identity}
 	recent := func() (record, bool) {
-		r, age, known := s.permission(key)
-		//mutate:replace TestDownloadNeedsPermissionOfUpstream age < s.cfg.MaxStaleness => age >= 0
-		return r, known && age < s.cfg.MaxStaleness
+		r, age, known := p.permission(key)
+		//mutate:replace TestDownloadNeedsPermissionOfUpstream age < p.cfg.MaxStaleness => age >= 0
+		return r, known && age < p.cfg.MaxStaleness
 	}
 	if r, ok := recent(); ok {
-		return s.newFile(r), true, nil
+		return r, true, nil
 	}
 	inGrace := func() (record, bool) {
-		r, age, known := s.permission(key)
-		//mutate:replace TestImagesInUseSurviveOutageOfUpstream s.cfg.OutageGrace => 1<<60
-		return r, known && age < s.cfg.MaxStaleness+s.cfg.OutageGrace
+		r, age, known := p.permission(key)
+		//mutate:replace TestImagesInUseSurviveOutageOfUpstream p.cfg.OutageGrace => 1<<60
+		return r, known && age < p.cfg.MaxStaleness+p.cfg.OutageGrace
 	}
 	hasGrace := func() bool { _, ok := inGrace(); return ok }
 	// A request after a change does not wait for a check that began before it.
-	//mutate:replace TestPermissionEndsWithEveryChange s.images.changed(key.image).UnixNano() => 0
-	name := fmt.Sprintf("permission %s %x %d", key.image, key.identity, s.images.changed(key.image).UnixNano())
-	r, _, err := s.awaitShared(ctx, name, hasGrace, func(ctx context.Context) (record, error) {
+	//mutate:replace TestPermissionEndsWithEveryChange p.images.changed(key.image).UnixNano() => 0
+	name := fmt.Sprintf("permission %s %x %d", key.image, key.identity, p.images.changed(key.image).UnixNano())
+	r, _, err = p.client.awaitShared(ctx, name, hasGrace, func(ctx context.Context) (record, error) {
 		if r, ok := recent(); ok { // the check of another client has just ended
 			return r, nil
 		}
-		return s.check(ctx, key, c)
+		return p.check(ctx, key, c)
 	})
 	if err == nil {
-		return s.newFile(r), true, nil
+		return r, true, nil
 	}
 	if ctx.Err() != nil {
-		return File{}, false, context.Cause(ctx)
+		return record{}, false, context.Cause(ctx)
 	}
 	if errors.Is(err, errRefused) {
-		return File{}, false, nil
+		return record{}, false, nil
 	}
 	if r, ok := inGrace(); ok {
-		return s.newFile(r), true, nil
+		return r, true, nil
 	}
 	if errors.Is(err, errNotWorking) {
-		return File{}, false, nil
+		return record{}, false, nil
 	}
-	return File{}, false, unavailable(err)
+	return record{}, false, unavailable(err)
 }
 
 // permission returns the record of an image, and how long ago the upstream service has permitted the
 // download. A permission ends when a client changes the image through this node.
-func (s *Service) permission(key accessKey) (r record, age time.Duration, ok bool) {
-	if at, permitted := s.permissions.Get(key); permitted {
-		s.images.ifKnown(key.image, func(m *imageState) {
+func (p *permissions) permission(key accessKey) (r record, age time.Duration, ok bool) {
+	if at, permitted := p.granted.Get(key); permitted {
+		p.images.ifKnown(key.image, func(m *imageState) {
 			r, age, ok = m.record, time.Since(at), m.record.ID != "" && at.After(m.changed)
 		})
 	}
@@ -110,46 +121,46 @@ func (s *Service) permission(key accessKey) (r record, age time.Duration, ok boo
 }
 
 // check asks the upstream service for a permission. errRefused is its refusal, and all other errors an outage.
-func (s *Service) check(ctx context.Context, key accessKey, c client) (r record, err error) {
+func (p *permissions) check(ctx context.Context, key accessKey, c sender) (r record, err error) {
 	began := time.Now()
-	r, asked, _ := s.images.record(key.image)
+	r, asked, _ := p.images.record(key.image)
 	var unknown error
 	var record sync.WaitGroup
 	// An image id can get another file: after deleted images are purged, a user can create an image with the same id.
 	//mutate:replace TestRecreatedImageHasItsOwnData began.Sub(asked) => 0*began.Sub(asked)
-	if !asked.After(s.images.changed(key.image)) || began.Sub(asked) >= s.cfg.MaxStaleness {
+	if !asked.After(p.images.changed(key.image)) || began.Sub(asked) >= p.cfg.MaxStaleness {
 		asked = began
-		record.Go(func() { r, unknown = s.fetchRecord(ctx, key.image, c) })
+		record.Go(func() { r, unknown = p.fetchRecord(ctx, key.image, c) })
 	}
-	err = s.askPermission(ctx, key.image, c)
+	err = p.askPermission(ctx, key.image, c)
 	record.Wait()
 	if err = errors.Join(err, unknown); err != nil {
 		if errors.Is(err, errRefused) {
 			//mutate:delete cmd/glimpse/node.TestNodeInFrontAsksAsOftenAsConfigured
-			s.permissions.Remove(key)
+			p.granted.Remove(key)
 		}
 		return r, err
 	}
-	s.remember(key, r, asked, began, c)
+	p.remember(key, r, asked, began, c)
 	return r, nil
 }
 
 // remember stores a permission, and credentials with which the file can be read. asked and at are the times
 // before the requests for the record and for the permission.
-func (s *Service) remember(key accessKey, r record, asked, at time.Time, c client) {
-	s.images.update(r.ID, func(m *imageState) {
+func (p *permissions) remember(key accessKey, r record, asked, at time.Time, c sender) {
+	p.images.update(r.ID, func(m *imageState) {
 		if !r.hasFileOf(m.record) {
 			m.content = content{}
 		}
 		m.record, m.asked = r, asked
-		s.keepCredentials(&m.credentials, c, at)
+		p.keepCredentials(&m.credentials, c, at)
 	})
-	s.permissions.Add(key, at)
+	p.granted.Add(key, at)
 }
 
 // fetchRecord reads the record of an image. It returns errRefused for an image without data.
-func (s *Service) fetchRecord(ctx context.Context, id string, c client) (r record, err error) {
-	resp, err := s.ask(ctx, "/v2/images/"+id, c, "")
+func (p *permissions) fetchRecord(ctx context.Context, id string, c sender) (r record, err error) {
+	resp, err := p.client.ask(ctx, "/v2/images/"+id, c, "")
 	if err != nil {
 		return r, err
 	}
@@ -183,15 +194,15 @@ const behindEnd = "bytes=4611686018427387904-" // 1 << 62
 
 // askPermission asks whether a client may download an image. A Glance checks this before the range, and does
 // not open its store for a range behind the end.
-func (s *Service) askPermission(ctx context.Context, id string, c client) error {
-	resp, err := s.ask(ctx, filePath(id), c, behindEnd)
+func (p *permissions) askPermission(ctx context.Context, id string, c sender) error {
+	resp, err := p.client.ask(ctx, filePath(id), c, behindEnd)
 	if err != nil {
 		return err
 	}
 	resp.Body.Close()
 	if resp.StatusCode == http.StatusInternalServerError {
 		// Either the database of the Glance does not work, or the image has lost its data.
-		if _, err := s.fetchRecord(ctx, id, c); err != nil {
+		if _, err := p.fetchRecord(ctx, id, c); err != nil {
 			return err
 		}
 		return errRefused

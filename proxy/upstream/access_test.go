@@ -72,7 +72,7 @@ func TestOnlyValidatedTokensAreSent(t *testing.T) {
 		"a client without a Keystone":    {h, identity.Identity{Anonymous: true}, 4},
 		"too many credentials":           {with("X-Other", strings.Repeat("x", maxCredentials)), identity.Identity{Anonymous: true}, 0},
 	} {
-		got, ok := newClient(c.headers, c.caller)
+		got, ok := newSender(c.headers, c.caller)
 		if ok != (c.want > 0) || ok && (len(got.credentials) != c.want || got.credentials.Get("X-Auth-Token") != "a") {
 			t.Errorf("%s: %v %v", name, ok, got.credentials)
 		}
@@ -89,20 +89,20 @@ func TestFailedRequestOfClientIsNoOutage(t *testing.T) {
 	g := newGlance(t, 1<<20)
 	n := newTestNode(t, g, "n1", nil)
 	q := Request{Method: "PUT", Target: "/v2/images/x/file", Header: http.Header{"X-Auth-Token": {"good"}}, Body: brokenBody{}, Size: -1}
-	resp, err := n.Forward(t.Context(), q)
+	resp, err := n.Forwarder.Forward(t.Context(), q)
 	if err == nil {
 		resp.Body.Close()
 		t.Fatal("the request has succeeded")
 	}
-	if ok, _ := n.Reachable(); !ok {
+	if ok, _ := n.Client.Reachable(); !ok {
 		t.Error("a broken upload counts as an outage")
 	}
 	// Without a Keystone, all headers are sent, also those that no server accepts.
-	_, ok, err := n.File(t.Context(), Download{ImageID: imageID, Caller: identity.Identity{Anonymous: true}, Header: http.Header{"X-Other": {"\x01"}}})
+	_, ok, err := n.Downloads.File(t.Context(), Download{ImageID: imageID, Caller: identity.Identity{Anonymous: true}, Header: http.Header{"X-Other": {"\x01"}}})
 	if ok || err == nil {
 		t.Errorf("an invalid header: %v %v", ok, err)
 	}
-	if ok, _ := n.Reachable(); !ok {
+	if ok, _ := n.Client.Reachable(); !ok {
 		t.Error("an invalid header counts as an outage")
 	}
 }
@@ -114,14 +114,14 @@ func TestPermissionEndsWithEveryChange(t *testing.T) {
 		if _, ok, err := n.file("good"); !ok || err != nil {
 			t.Fatal(ok, err)
 		}
-		n.noteChange(path)
-		if _, _, ok := n.permission(accessKey{imageID, mustClient(t, "good").identity}); ok {
+		n.Responses.noteChange(path)
+		if _, _, ok := n.Downloads.permissions.permission(accessKey{imageID, mustClient(t, "good").identity}); ok {
 			t.Errorf("the permission outlives a change of %s", path)
 		}
 	}
 	n.images.update("abcdef00-0000-4000-8000-000000000000", func(*imageState) {})
 	before := n.images.changed("abcdef00-0000-4000-8000-000000000000")
-	n.noteChange("/v2/images/ABCDEF00-0000-4000-8000-000000000000")
+	n.Responses.noteChange("/v2/images/ABCDEF00-0000-4000-8000-000000000000")
 	if n.images.changed("abcdef00-0000-4000-8000-000000000000").Equal(before) {
 		t.Error("a change with an id in capital letters is ignored")
 	}
@@ -134,7 +134,7 @@ func TestPermissionEndsWithEveryChange(t *testing.T) {
 		began <- err
 	}()
 	testkit.WaitUntil(t, "a request is held", func() bool { return g.held.Load() > 0 })
-	n.noteChange("/v2/images/" + imageID)
+	n.Responses.noteChange("/v2/images/" + imageID)
 	deactivated := "deactivated"
 	g.status.Store(&deactivated)
 	g.hold.Store(nil)
@@ -145,9 +145,9 @@ func TestPermissionEndsWithEveryChange(t *testing.T) {
 	testkit.Must(t, <-began)
 }
 
-func mustClient(t *testing.T, token string) client {
+func mustClient(t *testing.T, token string) sender {
 	t.Helper()
-	c, ok := newClient(http.Header{"X-Auth-Token": {token}}, identity.Identity{UserID: token})
+	c, ok := newSender(http.Header{"X-Auth-Token": {token}}, identity.Identity{UserID: token})
 	if !ok {
 		t.Fatal("no client")
 	}
@@ -174,7 +174,7 @@ func TestHangingUpstreamIsAway(t *testing.T) {
 	if _, err := n.read("good", 0, -1); err != nil {
 		t.Fatal(err)
 	}
-	n.cfg.MaxStaleness, n.checkTimeout = 0, 50*time.Millisecond
+	n.cfg.MaxStaleness, n.cfg.checkTimeout = 0, 50*time.Millisecond
 	g.hanging.Store(true)
 	if got, err := n.read("good", 0, -1); err != nil || got != g.data {
 		t.Errorf("%d bytes, %v", len(got), err)
@@ -194,7 +194,7 @@ func TestFaultOfOneImageIsNoOutage(t *testing.T) {
 	defer glance.Close()
 	s, err := New(Config{URL: glance.URL, Transport: &http.Transport{}, Log: slog.New(slog.NewTextHandler(&log, nil))})
 	testkit.Must(t, err)
-	_, ok, _ := s.File(t.Context(), Download{ImageID: imageID, Header: http.Header{"X-Auth-Token": {"good"}}})
+	_, ok, _ := s.Downloads.File(t.Context(), Download{ImageID: imageID, Header: http.Header{"X-Auth-Token": {"good"}}})
 	if s.Close(); ok || log.Count() > 0 {
 		t.Errorf("permitted: %t, log: %s", ok, log.String())
 	}
@@ -206,9 +206,9 @@ func TestRequestsDoNotWaitForUpstreamThatIsAway(t *testing.T) {
 	if _, err := n.read("good", 0, -1); err != nil {
 		t.Fatal(err)
 	}
-	n.cfg.MaxStaleness, n.checkTimeout = 0, time.Hour
+	n.cfg.MaxStaleness, n.cfg.checkTimeout = 0, time.Hour
 	g.hanging.Store(true)
-	n.recordAnswer(errAway)
+	n.Client.recordAnswer(errAway)
 	if got, err := n.read("good", 0, -1); err != nil || got != g.data {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
@@ -218,22 +218,22 @@ func TestRequestsDoNotWaitForUpstreamThatIsAway(t *testing.T) {
 }
 
 func TestWrongAddressIsReported(t *testing.T) {
-	start := func(s *Service) { s.reportWrongAddress(t.Context()) }
+	start := func(c *Client) { c.reportWrongAddress(t.Context()) }
 	for when, c := range map[string]struct {
-		check func(*Service)
+		check func(*Client)
 		code  int
 	}{
 		"at the start":                    {start, http.StatusNotFound},
-		"after an outage":                 {(*Service).probe, http.StatusNotFound},
+		"after an outage":                 {(*Client).probe, http.StatusNotFound},
 		"a Glance has lost its database":  {start, http.StatusInternalServerError},
-		"a Glance waits for its database": {(*Service).probe, http.StatusInternalServerError},
+		"a Glance waits for its database": {(*Client).probe, http.StatusInternalServerError},
 	} {
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(c.code) }))
 		defer srv.Close()
 		var log bytes.Buffer
 		s, err := New(Config{URL: srv.URL, Transport: &http.Transport{}, Log: slog.New(slog.NewTextHandler(&log, nil))})
 		testkit.Must(t, err)
-		c.check(s)
+		c.check(s.Client)
 		s.Close()
 		if strings.Contains(log.String(), "registry.url does not lead to an Image service") != (c.code == http.StatusNotFound) {
 			t.Errorf("%s, the log has %q", when, log.String())
@@ -265,7 +265,7 @@ func TestReaderStaysWhileOthersCanRead(t *testing.T) {
 			t.Fatal(ok, err)
 		}
 		for range 2 {
-			if reader, err := nodes[0].chooseReader(t.Context(), question{Image: imageID}); err != nil || reader != nodes[first].id {
+			if reader, err := nodes[0].Readers.chooseReader(t.Context(), question{Image: imageID}); err != nil || reader != nodes[first].id {
 				t.Errorf("%s reads instead of %s, %v", reader, nodes[first].id, err)
 			}
 			for _, n := range nodes {
@@ -295,7 +295,7 @@ func TestUploadSurvivesPauseOfUpstream(t *testing.T) {
 	testkit.Must(t, err)
 	defer s.Close()
 	body := io.NopCloser(io.LimitReader(zeros{}, size))
-	resp, err := s.Forward(t.Context(), Request{Method: "PUT", Target: "/v2/images/x/file", Header: http.Header{}, Body: body, Size: size})
+	resp, err := s.Forwarder.Forward(t.Context(), Request{Method: "PUT", Target: "/v2/images/x/file", Header: http.Header{}, Body: body, Size: size})
 	testkit.Must(t, err)
 	resp.Body.Close()
 	if received.Load() != size || resp.StatusCode != http.StatusNoContent {
@@ -317,7 +317,7 @@ func TestResponseToRefusedUploadArrives(t *testing.T) {
 	testkit.Must(t, err)
 	defer s.Close()
 	for range 2 {
-		resp, err := s.Forward(t.Context(), Request{Method: "PUT", Target: "/v2/images/x/file", Header: http.Header{}, Body: io.NopCloser(strings.NewReader("data")), Size: 4})
+		resp, err := s.Forwarder.Forward(t.Context(), Request{Method: "PUT", Target: "/v2/images/x/file", Header: http.Header{}, Body: io.NopCloser(strings.NewReader("data")), Size: 4})
 		testkit.Must(t, err)
 		resp.Body.Close()
 	}
@@ -348,7 +348,7 @@ func TestNodeWorksWithoutConnectionToKeystone(t *testing.T) {
 	s, err := New(Config{URL: srv.URL, Transport: &http.Transport{}, Log: slog.New(slog.NewTextHandler(&log, nil))})
 	testkit.Must(t, err)
 	defer s.Close()
-	auth := s.Authenticator(identity.KeystoneConfig{}).(*authenticator)
+	auth := s.Client.Authenticator(identity.KeystoneConfig{}).(*authenticator)
 	defer auth.Close()
 	auth.retryDelay = time.Millisecond
 	if id, err := auth.Authenticate(t.Context(), identity.Request{Token: "a", Path: "/v2/images"}); err != nil || !id.Anonymous {
@@ -374,7 +374,7 @@ func TestRefusalWithoutChallengeMakesNobodyAdmin(t *testing.T) {
 	s, err := New(Config{URL: srv.URL, Transport: &http.Transport{}})
 	testkit.Must(t, err)
 	defer s.Close()
-	if id, err := s.Authenticator(identity.KeystoneConfig{}).Authenticate(t.Context(), identity.Request{Path: "/glimpse/v1/nodes"}); err == nil {
+	if id, err := s.Client.Authenticator(identity.KeystoneConfig{}).Authenticate(t.Context(), identity.Request{Path: "/glimpse/v1/nodes"}); err == nil {
 		t.Errorf("a caller without a token may use the API of the node: %+v", id)
 	}
 }
@@ -391,7 +391,7 @@ func TestRecordsOfCachedImages(t *testing.T) {
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, record) }))
 		s, err := New(Config{URL: srv.URL, Transport: &http.Transport{}})
 		testkit.Must(t, err)
-		if _, err := s.fetchRecord(t.Context(), imageID, client{credentials: http.Header{}}); !errors.Is(err, want) {
+		if _, err := s.Downloads.permissions.fetchRecord(t.Context(), imageID, sender{credentials: http.Header{}}); !errors.Is(err, want) {
 			t.Errorf("%s: %v", record, err)
 		}
 		s.Close()

@@ -22,18 +22,38 @@ type File struct {
 	Image image.Image // only the properties that a download needs
 	ETag  string
 
-	s      *Service
-	record record
+	downloads *Downloads
+	record    record
 }
 
-func (s *Service) newFile(r record) File {
+// Downloads gives clients the files that they may read, through the cache.
+type Downloads struct {
+	cfg         *settings
+	permissions *permissions
+	images      *imageTable
+	cached      *CachedData
+	folder      *folder
+	readers     *Readers // with nodes, for the progress of a reader; see pace.go
+	nodes       *nodes
+}
+
+// File returns the data of an image if the caller may download it. Without ok, the request must be forwarded.
+func (d *Downloads) File(ctx context.Context, q Download) (f File, ok bool, err error) {
+	r, ok, err := d.permissions.permit(ctx, q)
+	if !ok {
+		return File{}, false, err
+	}
+	return d.newFile(r), true, nil
+}
+
+func (d *Downloads) newFile(r record) File {
 	m := image.Image{ID: r.ID, Status: image.Active, Owner: r.Owner, Size: &r.Size, DiskFormat: r.DiskFormat, ContainerFormat: r.ContainerFormat, Properties: r.Guards}
 	if r.Uploaded != (image.UploadedFile{}) {
 		m.Properties = maps.Clone(r.Guards)
 		m.SetUploadedFile(r.Uploaded)
 	}
 	m.UpdatedAt, _ = time.Parse(time.RFC3339, r.Updated)
-	f := File{s: s, record: r}
+	f := File{downloads: d, record: r}
 	if r.Checksum != "" {
 		m.Checksum, f.ETag = &r.Checksum, strconv.Quote(r.Checksum)
 	}
@@ -44,8 +64,8 @@ func (s *Service) newFile(r record) File {
 	return f
 }
 
-// FileOf returns the data of an image that this Service has returned.
-func (s *Service) FileOf(m image.Image) File {
+// FileOf returns the data of an image that File has returned.
+func (d *Downloads) FileOf(m image.Image) File {
 	r := record{ID: m.ID, Owner: m.Owner, Size: *m.Size, DiskFormat: m.DiskFormat, ContainerFormat: m.ContainerFormat, Guards: m.Properties}
 	r.Uploaded = m.UploadedFile()
 	if !m.UpdatedAt.IsZero() {
@@ -57,11 +77,11 @@ func (s *Service) FileOf(m image.Image) File {
 	if m.HashValue != nil {
 		r.HashAlgo, r.Hash = *m.HashAlgo, *m.HashValue
 	}
-	return s.newFile(r)
+	return d.newFile(r)
 }
 
 // Object returns the data as the cache knows it.
-func (f File) Object() chunk.Object { return f.record.object(dataPart, f.s.cfg.Geometry) }
+func (f File) Object() chunk.Object { return f.record.object(dataPart, f.downloads.cfg.Geometry) }
 
 // Key identifies the data in the cache.
 func (f File) Key() chunk.Key { return f.Object().Key }
@@ -69,7 +89,7 @@ func (f File) Key() chunk.Key { return f.Object().Key }
 // Open reads n bytes from off through the cache. The end of the image follows only after the check of the whole file.
 // So no client gets a whole file with wrong content, also not in parts.
 func (f File) Open(ctx context.Context, off, n int64) (chunk.Body, error) {
-	f.s.images.ifKnown(f.record.ID, func(m *imageState) { m.opened = time.Now() })
+	f.downloads.images.ifKnown(f.record.ID, func(m *imageState) { m.opened = time.Now() })
 	if off+n < f.record.Size {
 		return f.open(ctx, off, n)
 	}
@@ -77,14 +97,14 @@ func (f File) Open(ctx context.Context, off, n int64) (chunk.Body, error) {
 }
 
 func (f File) open(ctx context.Context, off, n int64) (chunk.Body, error) {
-	b, err := f.s.cache.Open(ctx, f.objectForRange(off, n), off, n)
+	b, err := f.downloads.cached.cache.Open(ctx, f.objectForRange(off, n), off, n)
 	return b, origin.UserError(err)
 }
 
 // objectForRange lets a short range come without the rest of the file.
 func (f File) objectForRange(off, n int64) chunk.Object {
-	if off+n < f.record.Size && n <= f.s.extentSize() {
-		return f.record.object(rangePart, f.s.cfg.Geometry)
+	if off+n < f.record.Size && n <= extentSize(f.downloads.cfg.Geometry) {
+		return f.record.object(rangePart, f.downloads.cfg.Geometry)
 	}
 	return f.Object()
 }
@@ -213,7 +233,7 @@ const checkInterval = 10 * time.Second
 // Check waits until a node has found the hash of the whole file correct. The data of this node then belongs to that file.
 func (f File) Check(ctx context.Context) error {
 	now, key, isChecked := time.Now(), f.Key(), false
-	f.s.images.ifKnown(f.record.ID, func(m *imageState) {
+	f.downloads.images.ifKnown(f.record.ID, func(m *imageState) {
 		isChecked = m.checkedKey == key && now.Sub(m.checked) < checkInterval && !m.rejected.After(m.checked)
 	})
 	if isChecked {
@@ -222,16 +242,16 @@ func (f File) Check(ctx context.Context) error {
 	if err := f.check(ctx, now); err != nil {
 		return origin.UserError(err)
 	}
-	f.s.images.update(f.record.ID, func(m *imageState) { m.checkedKey, m.checked = key, now })
+	f.downloads.images.update(f.record.ID, func(m *imageState) { m.checkedKey, m.checked = key, now })
 	return nil
 }
 
 // ChunkSize returns the size of the chunks to which the digests of Segment belong.
-func (f File) ChunkSize() int64 { return f.s.cfg.Geometry.ChunkSize }
+func (f File) ChunkSize() int64 { return f.downloads.cfg.Geometry.ChunkSize }
 
 // Segment returns a part of the digests of the file's chunks. It waits until the hash of the whole file was found correct.
 func (f File) Segment(ctx context.Context, i int) (chunk.Segment, error) {
-	g := f.s.cfg.Geometry
+	g := f.downloads.cfg.Geometry
 	o := f.record.object(digestsPart, g)
 	const full = chunk.SegmentChunks * int64(len(chunk.Digest{}))
 	off := int64(i) * full
@@ -239,7 +259,7 @@ func (f File) Segment(ctx context.Context, i int) (chunk.Segment, error) {
 	if n <= 0 {
 		return nil, chunk.ErrRange
 	}
-	body, err := f.s.cache.Open(ctx, o, off, n)
+	body, err := f.downloads.cached.cache.Open(ctx, o, off, n)
 	if err != nil {
 		return nil, origin.UserError(err)
 	}
@@ -255,16 +275,16 @@ func (f File) Segment(ctx context.Context, i int) (chunk.Segment, error) {
 // has sent with the digests of that file. Chunks can differ if they were read as a range, or if they come from an earlier
 // transfer that has failed. began is the time at which a client received the first chunk.
 func (f File) check(ctx context.Context, began time.Time) error {
-	g := f.s.cfg.Geometry
+	g := f.downloads.cfg.Geometry
 	o := f.record.object(digestsPart, g)
-	correct, err := f.s.cache.Open(ctx, o, 0, o.Size)
+	correct, err := f.downloads.cached.cache.Open(ctx, o, 0, o.Size)
 	if err != nil {
 		return err
 	}
 	defer correct.Close()
 	// All clients may end at the same time, so none gets the memory for all digests of a large image.
 	want := make([]byte, min(o.Size, chunk.SegmentChunks*int64(len(chunk.Digest{}))))
-	for i, segment := range f.s.cache.Digests(f.record.object(dataPart, g).Key, g.ChunkCount(f.record.Size)) {
+	for i, segment := range f.downloads.cached.cache.Digests(f.Key(), g.ChunkCount(f.record.Size)) {
 		if n, err := io.ReadFull(correct, want[:len(segment)]); err != nil {
 			return fmt.Errorf("%d of %d bytes of the digests: %w", n, len(segment), err)
 		}
@@ -272,7 +292,7 @@ func (f File) check(ctx context.Context, began time.Time) error {
 			d, _, known := segment.Digest(k)
 			//mutate:false TestWrongChunksOfEarlierTransferAreFound
 			if known && !bytes.Equal(d[:], want[k*len(d):][:len(d)]) {
-				f.s.reject(f.record.ID)
+				f.downloads.cached.reject(f.record.ID)
 				return fmt.Errorf("chunk %d differs from the file of the upstream service: %w", i*chunk.SegmentChunks+k, chunk.ErrCorrupt)
 			}
 		}
@@ -283,29 +303,8 @@ func (f File) check(ctx context.Context, began time.Time) error {
 	return nil
 }
 
-// reject drops wrong data of an image on all nodes, and waits until they have done it.
-func (s *Service) reject(imageID string) {
-	s.cfg.Log.Error("data of an image was wrong and is dropped from the caches: compare the image's file in the store of the upstream service with os_hash_value", "image", imageID)
-	s.Forget(imageID)
-	if s.cfg.Peers != nil {
-		s.cfg.Peers.Forget(s.ctx, imageID)
-	}
-}
-
-// Forget drops the data of an image from the cache of this node.
-func (s *Service) Forget(imageID string) {
-	var r record
-	s.images.update(imageID, func(m *imageState) { r, m.rejected, m.content = m.record, time.Now(), content{} })
-	if r.ID != "" { // also the chunks that are on their way
-		for _, part := range []string{dataPart, digestsPart} {
-			s.cache.Drop(r.object(part, s.cfg.Geometry).Key)
-		}
-	}
-	s.RemoveCached(imageID)
-}
-
 // Rejected returns the last time at which a node has found wrong data of the image, or the zero time.
 func (f File) Rejected() (t time.Time) {
-	f.s.images.ifKnown(f.record.ID, func(m *imageState) { t = m.rejected })
+	f.downloads.images.ifKnown(f.record.ID, func(m *imageState) { t = m.rejected })
 	return t
 }

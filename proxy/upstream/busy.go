@@ -22,20 +22,6 @@ import (
 // maxWaiting limits the requests that wait for a silent upstream service.
 const maxWaiting = 2_000
 
-// IsSilent reports whether the upstream service accepts connections, but does not answer in time. It may be busy.
-func (s *Service) IsSilent() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	step := dial.Explain(s.cause)
-	return step == dial.Stall || step == dial.Fault{} && errors.Is(s.cause, context.DeadlineExceeded)
-}
-
-// isGone reports an outage in which waiting for an answer has no use.
-func (s *Service) isGone() bool {
-	works, _ := s.Reachable()
-	return !works && !s.IsSilent()
-}
-
 // newPatient returns a copy of t that waits for a busy server. Only TCP's keep-alive probes end the wait early: after
 // at most 25 s if the server's machine is gone.
 func newPatient(t *http.Transport, open func(context.Context, string, string) (net.Conn, error)) *http.Transport {
@@ -89,9 +75,9 @@ func isAcknowledged(c net.Conn) (ok bool) {
 
 // sendInTurn sends a request, and repeats the attempt to connect to a busy server. Such a server completes no TLS
 // handshake. If its queue is full, it also ignores new connections, and only the open ones show that it lives.
-func (s *Service) sendInTurn(t http.RoundTripper, r *http.Request) (*http.Response, error) {
-	defer s.queue.waiting.Add(-1)
-	if s.queue.waiting.Add(1) > maxWaiting && t != http.RoundTripper(s.probes) && s.IsSilent() {
+func (c *Client) sendInTurn(t http.RoundTripper, r *http.Request) (*http.Response, error) {
+	defer c.queue.waiting.Add(-1)
+	if c.queue.waiting.Add(1) > maxWaiting && t != http.RoundTripper(c.probes) && c.IsSilent() {
 		return nil, errAway
 	}
 	for {
@@ -99,7 +85,7 @@ func (s *Service) sendInTurn(t http.RoundTripper, r *http.Request) (*http.Respon
 		attempt := r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
 			GotConn: func(got httptrace.GotConnInfo) {
 				isConnected.Store(true)
-				s.queue.connections.Store(r, got.Conn)
+				c.queue.connections.Store(r, got.Conn)
 			},
 		}))
 		if r.Body != http.NoBody {
@@ -107,13 +93,13 @@ func (s *Service) sendInTurn(t http.RoundTripper, r *http.Request) (*http.Respon
 		}
 		resp, err := t.RoundTrip(attempt)
 		if isConnected.Load() {
-			s.queue.connections.Delete(r)
+			c.queue.connections.Delete(r)
 			return resp, err
 		}
 		step := dial.Explain(err)
 		failure, _ := errors.AsType[net.Error](err)
-		isIgnored := step == dial.NoConnection && failure.Timeout() && s.queue.hasLivingConnection()
-		if !isIgnored && (step != dial.Stall || t == http.RoundTripper(s.probes)) {
+		isIgnored := step == dial.NoConnection && failure.Timeout() && c.queue.hasLivingConnection()
+		if !isIgnored && (step != dial.Stall || t == http.RoundTripper(c.probes)) {
 			return resp, err
 		}
 	}
@@ -159,19 +145,19 @@ func (t *requestTable) leave(r *sharedRequest) {
 // awaitShared runs fn once for the calls with the same name, and reports whether other callers share the result. After
 // checkTimeout, fn runs only while a caller waits, and new callers begin again: they need a newer answer, and the first
 // request may hang. Callers for which inGrace is true then get errAway.
-func (s *Service) awaitShared[T any](ctx context.Context, name string, inGrace func() bool,
+func (c *Client) awaitShared[T any](ctx context.Context, name string, inGrace func() bool,
 	fn func(context.Context) (T, error),
 ) (result T, shared bool, err error) {
-	if works, _ := s.Reachable(); !works && inGrace() { // so that clients don't wait again and again
+	if works, _ := c.Reachable(); !works && inGrace() { // so that clients don't wait again and again
 		return result, false, errAway
 	}
-	t := &s.requests
+	t := &c.requests
 	t.mu.Lock()
 	r, isRunning := t.byName[name]
 	if !isRunning {
 		r = &sharedRequest{done: make(chan struct{}), late: make(chan struct{}), waiting: 1}
 		var ctx context.Context
-		ctx, r.cancel = context.WithCancelCause(s.ctx)
+		ctx, r.cancel = context.WithCancelCause(c.tasks.ctx)
 		t.byName[name] = r
 		forget := sync.OnceFunc(func() {
 			t.mu.Lock()
@@ -179,8 +165,8 @@ func (s *Service) awaitShared[T any](ctx context.Context, name string, inGrace f
 			t.mu.Unlock()
 			t.leave(r)
 		})
-		timer := time.AfterFunc(s.checkTimeout, func() { forget(); close(r.late) })
-		go func() { // ends with s.ctx
+		timer := time.AfterFunc(c.cfg.checkTimeout, func() { forget(); close(r.late) })
+		go func() { // ends with c.tasks.ctx
 			r.result, r.err = fn(ctx)
 			timer.Stop()
 			forget()

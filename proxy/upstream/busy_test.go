@@ -99,8 +99,8 @@ func (l *line) connect(t *testing.T, id string, peers Peers) *node {
 	t.Cleanup(func() { time.Sleep(time.Minute) }) // attempts to connect outlive their requests
 	n := newTestNode(t, l.glance, id, peers)
 	n.cfg.MaxStaleness = time.Second
-	n.reads.Template.DialContext, n.probes.Template.DialContext = dial, dial
-	n.changes.(*http.Transport).DialContext = dial
+	n.Client.reads.Template.DialContext, n.Client.probes.Template.DialContext = dial, dial
+	n.Client.changes.(*http.Transport).DialContext = dial
 	return n
 }
 
@@ -116,7 +116,7 @@ func (n *node) forward(method, body string) error {
 		go func() { _, _ = io.WriteString(w, body); w.Close() }()
 		q.Body, q.Size = r, int64(len(body))
 	}
-	resp, err := n.Forward(n.t.Context(), q)
+	resp, err := n.Forwarder.Forward(n.t.Context(), q)
 	if err == nil {
 		resp.Body.Close()
 	}
@@ -125,7 +125,7 @@ func (n *node) forward(method, body string) error {
 
 func (n *node) show(user string) error {
 	q := Request{Target: "/v2/images/" + imageID, Header: http.Header{"X-Auth-Token": {user}}}
-	_, _, err := n.Read(n.t.Context(), q, identity.Identity{UserID: user})
+	_, _, err := n.Responses.Read(n.t.Context(), q, identity.Identity{UserID: user})
 	return err
 }
 
@@ -143,7 +143,7 @@ func (n *node) allRequests() map[string]func() error {
 		"deletion": func() error { return n.forward("DELETE", "") },
 		"change":   func() error { return n.forward("PATCH", "[]") },
 		"upload": func() error {
-			return errors.Join(n.CheckOutage(n.t.Context()), n.forward("PUT", strings.Repeat("x", 2*maxShared)))
+			return errors.Join(n.Client.CheckOutage(n.t.Context()), n.forward("PUT", strings.Repeat("x", 2*maxShared)))
 		},
 	}
 }
@@ -161,8 +161,8 @@ func TestRequestsWaitForBusyUpstream(t *testing.T) {
 				})
 			}
 			time.Sleep(2 * time.Minute)
-			if works, _ := n.Reachable(); works || !n.IsSilent() {
-				t.Errorf("reachable: %t, silent: %t", works, n.IsSilent())
+			if works, _ := n.Client.Reachable(); works || !n.Client.IsSilent() {
+				t.Errorf("reachable: %t, silent: %t", works, n.Client.IsSilent())
 			}
 		}
 		clients.Wait()
@@ -208,7 +208,7 @@ func TestRequestsEndWhenUpstreamIsGone(t *testing.T) {
 					t.Errorf("%s after %s: %v", name, time.Since(began), err)
 				}
 			}
-			if !n.isGone() {
+			if !n.Client.isGone() {
 				t.Errorf("%v is no outage", cause)
 			}
 		})
@@ -245,7 +245,7 @@ func TestUploadToLostMachineKeepsNoOtherRequestWaiting(t *testing.T) {
 	go func() { c, _ := server.Accept(); accepted <- c }()
 	g.URL = "http://" + server.Addr().String()
 	n := newTestNode(t, g, "n1", nil)
-	n.reads.Template.DialContext = func(context.Context, string, string) (net.Conn, error) {
+	n.Client.reads.Template.DialContext = func(context.Context, string, string) (net.Conn, error) {
 		time.Sleep(10 * time.Millisecond)
 		return nil, &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}
 	}
@@ -257,7 +257,7 @@ func TestUploadToLostMachineKeepsNoOtherRequestWaiting(t *testing.T) {
 	defer sender.Close()
 	clients.Go(func() {
 		upload := Request{Method: "PUT", Target: "/v2/data", Header: http.Header{}, Body: body, Size: -1}
-		if resp, err := n.Forward(ctx, upload); err == nil {
+		if resp, err := n.Forwarder.Forward(ctx, upload); err == nil {
 			resp.Body.Close()
 		}
 	})
@@ -275,7 +275,7 @@ func TestUploadToLostMachineKeepsNoOtherRequestWaiting(t *testing.T) {
 	testkit.Must(t, err)
 	_, err = sender.Write([]byte("lost"))
 	testkit.Must(t, err)
-	resp, err := n.Forward(ctx, Request{Method: "GET", Target: "/v2/images", Header: http.Header{}})
+	resp, err := n.Forwarder.Forward(ctx, Request{Method: "GET", Target: "/v2/images", Header: http.Header{}})
 	if err == nil {
 		resp.Body.Close()
 	}
@@ -286,16 +286,16 @@ func TestUploadToLostMachineKeepsNoOtherRequestWaiting(t *testing.T) {
 
 func TestWaitingRequestsAreLimited(t *testing.T) {
 	simulateLine(t, func(t *testing.T, l *line, n *node) {
-		n.queue.waiting.Store(maxWaiting)
+		n.Client.queue.waiting.Store(maxWaiting)
 		testkit.Must(t, n.forward("GET", ""))
 		l.setBusy(time.Minute)
-		n.startProbe()
+		n.Client.startProbe()
 		time.Sleep(checkTimeout)
 		if err := n.forward("DELETE", ""); err == nil || l.changes.Load() > 0 {
 			t.Errorf("a request beyond the limit: %v", err)
 		}
 		time.Sleep(time.Minute)
-		if works, _ := n.Reachable(); !works {
+		if works, _ := n.Client.Reachable(); !works {
 			t.Error("the limit keeps the node from noticing the end of the outage")
 		}
 	})
@@ -304,7 +304,7 @@ func TestWaitingRequestsAreLimited(t *testing.T) {
 func TestChangeIsNeverRepeated(t *testing.T) {
 	simulateLine(t, func(t *testing.T, l *line, n *node) {
 		l.cutsChange = true
-		n.queue.connections.Store(new(http.Request), net.Conn(struct{ net.Conn }{}))
+		n.Client.queue.connections.Store(new(http.Request), net.Conn(struct{ net.Conn }{}))
 		if err := n.forward("DELETE", ""); err == nil || l.changes.Load() != 1 {
 			t.Errorf("%d changes: %v", l.changes.Load(), err)
 		}
@@ -335,6 +335,6 @@ func TestRequestsWaitForHandshake(t *testing.T) {
 	s, err := New(Config{URL: g.URL, Transport: transport})
 	testkit.Must(t, err)
 	defer s.Close()
-	n := &node{Service: s, t: t}
+	n := &node{Service: s, cfg: s.Client.cfg, t: t}
 	testkit.Must(t, errors.Join(n.forward("GET", ""), n.forward("PATCH", "[]")))
 }

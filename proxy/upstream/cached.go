@@ -13,6 +13,17 @@ import (
 	"glimpse/registry/image"
 )
 
+// CachedData is the data of the upstream service in the cache of this node.
+type CachedData struct {
+	cfg    *settings
+	tasks  *tasks
+	images *imageTable
+	cache  Cache
+}
+
+// Bind sets the cache through which images are read. It must be called before the first download.
+func (c *CachedData) Bind(cache Cache) { c.cache = cache }
+
 // CachedImage is an image of which this node has data.
 type CachedImage struct {
 	ID     string `json:"id"`
@@ -21,9 +32,9 @@ type CachedImage struct {
 }
 
 // CachedImages returns the images of which this node has data, the largest first.
-func (s *Service) CachedImages() []CachedImage {
-	found, g := map[string]*CachedImage{}, s.cfg.Geometry
-	for _, o := range s.cache.Objects() {
+func (c *CachedData) CachedImages() []CachedImage {
+	found, g := map[string]*CachedImage{}, c.cfg.Geometry
+	for _, o := range c.cache.Objects() {
 		id, part, _ := strings.Cut(o.Ref, "/")
 		if part != dataPart && part != rangePart {
 			continue
@@ -34,7 +45,7 @@ func (s *Service) CachedImages() []CachedImage {
 			found[id] = m
 		}
 		for i := range g.ChunkCount(o.Size) {
-			if s.cache.IsResident(o, i) {
+			if c.cache.IsResident(o, i) {
 				m.Cached += g.ChunkLen(i, o.Size)
 			}
 		}
@@ -48,14 +59,35 @@ func (s *Service) CachedImages() []CachedImage {
 }
 
 // RemoveCached removes the data of an image, or with "" of all, from the cache of this node, if there is any.
-func (s *Service) RemoveCached(imageID string) (found bool) {
-	for _, o := range s.cache.Objects() {
+func (c *CachedData) RemoveCached(imageID string) (found bool) {
+	for _, o := range c.cache.Objects() {
 		if imageID == "" || o.ImageID() == imageID {
-			s.cache.Drop(o.Key)
+			c.cache.Drop(o.Key)
 			found = true
 		}
 	}
 	return found
+}
+
+// reject drops wrong data of an image on all nodes, and waits until they have done it.
+func (c *CachedData) reject(imageID string) {
+	c.cfg.Log.Error("data of an image was wrong and is dropped from the caches: compare the image's file in the store of the upstream service with os_hash_value", "image", imageID)
+	c.Forget(imageID)
+	if c.cfg.Peers != nil {
+		c.cfg.Peers.Forget(c.tasks.ctx, imageID)
+	}
+}
+
+// Forget drops the data of an image from the cache of this node.
+func (c *CachedData) Forget(imageID string) {
+	var r record
+	c.images.update(imageID, func(m *imageState) { r, m.rejected, m.content = m.record, time.Now(), content{} })
+	if r.ID != "" { // also the chunks that are on their way
+		for _, part := range []string{dataPart, digestsPart} {
+			c.cache.Drop(r.object(part, c.cfg.Geometry).Key)
+		}
+	}
+	c.RemoveCached(imageID)
 }
 
 // RenamingCache is a cache whose objects can get new keys.

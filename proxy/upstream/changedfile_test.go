@@ -22,7 +22,7 @@ func TestImageWithoutHashHasNewData(t *testing.T) {
 	g.hash = ""
 	n := newTestNode(t, g, "n1", nil)
 	for range 2 {
-		n.noteChange("/v2/images/" + imageID) // as after max_staleness
+		n.Responses.noteChange("/v2/images/" + imageID) // as after max_staleness
 		if got, err := n.read("good", 0, -1); err != nil || got != g.data {
 			t.Errorf("new data: %v, %v", got == g.data, err)
 		}
@@ -52,7 +52,7 @@ func TestNodesWithOutdatedRecordDontRead(t *testing.T) {
 					hash = hex.EncodeToString(sum[:])
 				}
 				g.hash = hash
-				nodes[last].noteChange("/v2/images/" + imageID) // as after max_staleness
+				nodes[last].Responses.noteChange("/v2/images/" + imageID) // as after max_staleness
 				if got, err := nodes[last].read("good", 0, -1); err != nil || got != g.data {
 					t.Errorf("node %d: %v; new data: %v", last+1, err, got == g.data)
 				}
@@ -90,7 +90,7 @@ func TestNodesOfEarlierVersionAreLastChoice(t *testing.T) {
 	sum := sha512.Sum512([]byte(g.data))
 	g.hash = hex.EncodeToString(sum[:])
 	nodes[0].cfg.Peers = olderPeers{nodes[0].cfg.Peers.(testPeers)}
-	nodes[0].noteChange("/v2/images/" + imageID)
+	nodes[0].Responses.noteChange("/v2/images/" + imageID)
 	if got, err := nodes[0].read("good", 0, -1); err != nil || got != g.data {
 		t.Errorf("%v; new data: %v", err, got == g.data)
 	}
@@ -100,7 +100,7 @@ func TestNodesOfEarlierVersionAreLastChoice(t *testing.T) {
 func TestInterruptedUploadIsNotContinued(t *testing.T) {
 	nodes, all := newTestCluster(t, newGlance(t, 1), "n1", "n2", "n3")
 	begin := func(n *node, id string, size int64) image.Kind {
-		return image.KindOf(n.BeginUpload(t.Context(), imageID, registry.UploadRequest{ID: id, Size: size}))
+		return image.KindOf(n.Forwarder.BeginUpload(t.Context(), imageID, registry.UploadRequest{ID: id, Size: size}))
 	}
 	none := image.KindOf(nil)
 	if k := begin(nodes[0], "req-1", -1); k != none {

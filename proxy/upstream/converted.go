@@ -13,9 +13,8 @@ import (
 // which that service sends for some more days. The two files have separate copies, so that downloads of both can run. Guests
 // stay with a complete copy of the former file: it has the same disk, and they need not wait for a copy of the larger one.
 
-// slot is the place of a copy in the copyTable. A copy replaces only those in the same slot.
+// slot is the place of a copy among the Copies. A copy replaces only those in the same slot.
 func (r record) slot() string {
-	//mutate:false TestDownloadOfFormerFileContinues
 	if r.Uploaded != (image.UploadedFile{}) {
 		return convertedSlot(r.ID)
 	}
@@ -54,7 +53,7 @@ func (r record) findFile(fits func(record) bool) (record, bool) {
 // WithSize returns the file that the image had before its conversion if that has this size, and otherwise f.
 func (f File) WithSize(size int64) File {
 	r, _ := f.record.findFile(func(r record) bool { return r.Size == size })
-	return f.s.newFile(r)
+	return f.downloads.newFile(r)
 }
 
 // diskSource is the file from which guests read the disk of a converted image.
@@ -64,29 +63,29 @@ type diskSource struct {
 	since     time.Time
 }
 
-// ForGuests returns an image with the same disk as m, which this Service has returned. That is the image before its
+// ForGuests returns an image with the same disk as m, which Downloads.File has returned. That is the image before its
 // conversion if a node has a complete copy of that file, and otherwise m.
-func (s *Service) ForGuests(ctx context.Context, m image.Image) image.Image {
-	f := s.FileOf(m)
+func (d *Disks) ForGuests(ctx context.Context, m image.Image) image.Image {
+	f := d.downloads.FileOf(m)
 	if f.record.Uploaded.Size == 0 {
 		return m
 	}
 	var known diskSource
-	s.images.ifKnown(m.ID, func(m *imageState) { known = m.diskSource })
+	d.images.ifKnown(m.ID, func(m *imageState) { known = m.diskSource })
 	if known.converted != f.Key() || time.Since(known.since) > checkInterval {
 		known = diskSource{converted: f.Key(), record: f.record, since: time.Now()}
-		answer, err := s.askNodes(ctx, lookupTimeout, question{Kind: askFormerFile, Image: m.ID, Converted: &f.record})
+		answer, err := d.nodes.askAll(ctx, lookupTimeout, question{Kind: askFormerFile, Image: m.ID, Converted: &f.record})
 		if former := (record{}); err == nil && json.Unmarshal(answer, &former) == nil {
 			known.record = former
 		}
 		if ctx.Err() == nil {
-			s.images.ifKnown(m.ID, func(m *imageState) { m.diskSource = known })
+			d.images.ifKnown(m.ID, func(m *imageState) { m.diskSource = known })
 		}
 	}
 	if known.record.hasFileOf(f.record) {
 		return m
 	}
-	return s.newFile(known.record).Image
+	return d.downloads.newFile(known.record).Image
 }
 
 // formerRecord returns the record of c as JSON if c is an undamaged copy of the file from which an image was converted.

@@ -56,7 +56,7 @@ func (c *converter) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (c *converter) convert(nodes ...*node) (f File) {
 	c.isConverted.Store(true)
 	for _, n := range nodes {
-		n.noteChange("/v2/images/" + imageID) // as after max_staleness
+		n.Responses.noteChange("/v2/images/" + imageID) // as after max_staleness
 		f = n.mustFile()
 	}
 	return f
@@ -118,14 +118,14 @@ func TestGuestsStayWithTheFormerFile(t *testing.T) {
 	nodes, _ := newTestCluster(t, c.glance, "n1", "n2")
 	former := nodes[0].mustFile()
 	nodes[0].waitForCopy()
-	testkit.Must(t, nodes[0].HoldImage(t.Context(), imageID, "host", false))
+	testkit.Must(t, nodes[0].Disks.HoldImage(t.Context(), imageID, "host", false))
 	converted := c.convert(nodes...)
 	c.formerGone.Store(true)
 	n := nodes[1]
 	var forGuests File
 	testkit.WaitUntil(t, "guests get the former file", func() bool {
 		n.images.ifKnown(imageID, func(m *imageState) { m.diskSource = diskSource{} }) // a busy machine can miss lookupTimeout
-		forGuests = n.FileOf(n.ForGuests(t.Context(), converted.Image))
+		forGuests = n.Downloads.FileOf(n.Disks.ForGuests(t.Context(), converted.Image))
 		return forGuests.Key() == former.Key()
 	})
 	checkFile(t, forGuests, c.data)
@@ -144,12 +144,12 @@ func TestHeldDiskNamesItsUploadedFile(t *testing.T) {
 	n := newTestNode(t, c.glance, "n1", nil)
 	c.convert(n)
 	n.waitForCopy()
-	testkit.Must(t, n.HoldImage(t.Context(), imageID, "host", false))
+	testkit.Must(t, n.Disks.HoldImage(t.Context(), imageID, "host", false))
 	n.Close()
-	restarted, err := New(n.cfg)
+	restarted, err := New(n.cfg.Config)
 	testkit.Must(t, err)
 	defer restarted.Close()
-	m, err := restarted.HeldImage(t.Context(), imageID)
+	m, err := restarted.Disks.HeldImage(t.Context(), imageID)
 	if err != nil || m.UploadedFile().Hash != "sha512:"+c.hash {
 		t.Errorf("%+v, %v", m, err)
 	}

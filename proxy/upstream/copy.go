@@ -44,16 +44,23 @@ const (
 // errNoCopy means that this node can't write a copy, for example because its disk is full. Other nodes may be able to.
 var errNoCopy = fmt.Errorf("%w: data_dir can't keep a copy", chunk.ErrUnavailable)
 
-// copyTable has the copies on this node. The disk limits their number.
-type copyTable struct {
+// Copies has the copies of files on this node. The disk limits their number.
+type Copies struct {
+	cfg     *settings
+	tasks   *tasks
+	images  *imageTable
+	cached  *CachedData
+	fetcher *fetcher
+	folder  *folder
+
 	mu      sync.Mutex
 	byImage map[string]*fileCopy // the newest in each record.slot; see fileCopy.replaces
 }
 
 // ofImageLocked returns all copies of an image, those of a converted file last.
-func (t *copyTable) ofImageLocked(imageID string) (all []*fileCopy) {
+func (cs *Copies) ofImageLocked(imageID string) (all []*fileCopy) {
 	for _, slot := range []string{imageID, convertedSlot(imageID)} {
-		for c := t.byImage[slot]; c != nil; c = c.replaces {
+		for c := cs.byImage[slot]; c != nil; c = c.replaces {
 			all = append(all, c)
 		}
 	}
@@ -61,17 +68,17 @@ func (t *copyTable) ofImageLocked(imageID string) (all []*fileCopy) {
 }
 
 // newest returns nil if there is no copy in the slot.
-func (t *copyTable) newest(slot string) *fileCopy {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.byImage[slot]
+func (cs *Copies) newest(slot string) *fileCopy {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return cs.byImage[slot]
 }
 
 // all returns the newest copy in each slot.
-func (t *copyTable) all() []*fileCopy {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return slices.Collect(maps.Values(t.byImage))
+func (cs *Copies) all() []*fileCopy {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return slices.Collect(maps.Values(cs.byImage))
 }
 
 // fileCopy is a copy of a file of the upstream service. Readers get its bytes while it grows, except for the
@@ -80,7 +87,7 @@ type fileCopy struct {
 	record  record
 	cancel  context.CancelFunc
 	written int64 // only the task of the copy uses it
-	// replaces is a held copy of the same image. It keeps its holds until this copy is complete. copyTable.mu protects it.
+	// replaces is a held copy of the same image. It keeps its holds until this copy is complete. Copies.mu protects it.
 	replaces *fileCopy
 
 	mu        sync.Mutex
@@ -106,21 +113,21 @@ type fileCopy struct {
 
 // OpenCopy returns a part of an object from the file of the upstream service. Only the reader of the
 // image does this. The error is chunk.ErrUnresolved if this node has no valid credentials for it.
-func (s *Service) OpenCopy(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
+func (cs *Copies) OpenCopy(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
 	part := o.Ref[strings.LastIndexByte(o.Ref, '/')+1:]
-	if st, err := s.openWithoutCopy(ctx, part, o, off, n); st != nil || err != nil {
+	if st, err := cs.openWithoutCopy(ctx, part, o, off, n); st != nil || err != nil {
 		return st, err
 	}
-	c, err := s.useCopy(o.ImageID(), func(r record) bool { return r.has(part, o, s.cfg.Geometry, off, n) })
+	c, err := cs.useCopy(o.ImageID(), func(r record) bool { return r.has(part, o, cs.cfg.Geometry, off, n) })
 	if err != nil {
 		return nil, err
 	}
-	r := &copyReader{s: s, copy: c, digests: part == digestsPart, pos: off}
+	r := &copyReader{copies: cs, copy: c, digests: part == digestsPart, pos: off}
 	r.ctx, r.cancel = context.WithCancel(ctx)
-	st := &pieceStream{geometry: s.cfg.Geometry, data: r, check: r.check, pos: off, end: off + n}
+	st := &pieceStream{geometry: cs.cfg.Geometry, data: r, check: r.check, pos: off, end: off + n}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if g := s.cfg.Geometry; !r.digests && c.isHeld(time.Now()) && off == g.ChunkOffset(g.ChunkIndex(off)) {
+	if g := cs.cfg.Geometry; !r.digests && c.isHeld(time.Now()) && off == g.ChunkOffset(g.ChunkIndex(off)) {
 		st.chunks = newChunkHash(c.record.Size-off, g.ChunkSize) // else the data was written a short time ago
 	}
 	return st, nil
@@ -140,11 +147,11 @@ const (
 
 // readState returns the state of this node for an image. key names the wanted file; "": any file of the image. A node with an
 // outdated record can't read the wanted file.
-func (s *Service) readState(imageID string, key chunk.Key) readerState {
-	s.copies.mu.Lock()
-	defer s.copies.mu.Unlock()
+func (cs *Copies) readState(imageID string, key chunk.Key) readerState {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
 	state := cantRead
-	for _, c := range s.copies.ofImageLocked(imageID) {
+	for _, c := range cs.ofImageLocked(imageID) {
 		if key == "" || c.record.hasKey(key) {
 			state = max(state, c.state())
 		}
@@ -152,10 +159,9 @@ func (s *Service) readState(imageID string, key chunk.Key) readerState {
 	if state != cantRead {
 		return state
 	}
-	s.images.ifKnown(imageID, func(m *imageState) {
+	cs.images.ifKnown(imageID, func(m *imageState) {
 		r, isKnown := m.record.findFile(func(r record) bool { return key == "" || r.hasKey(key) })
 		switch {
-		//mutate:replace TestNodesWithOutdatedRecordDontRead !isKnown => !isKnown && false
 		case m.credentials.header == nil, !isKnown:
 		case m.content.digests != nil && r.hasFileOf(m.record):
 			state = hasRead
@@ -181,17 +187,17 @@ func (c *fileCopy) state() readerState {
 // useCopy returns the copy of an image, and starts to read the file if there is none. fits reports whether the
 // caller can use the file of a record: a Glimpse adds the hash to some records later, so that nodes can know
 // different ones. The caller ends the use with leaveCopy.
-func (s *Service) useCopy(imageID string, fits func(record) bool) (*fileCopy, error) {
-	s.copies.mu.Lock()
-	defer s.copies.mu.Unlock()
+func (cs *Copies) useCopy(imageID string, fits func(record) bool) (*fileCopy, error) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
 	var r record
 	canRead := false
-	s.images.ifKnown(imageID, func(m *imageState) {
+	cs.images.ifKnown(imageID, func(m *imageState) {
 		r, canRead = m.record.findFile(fits)
 		//mutate:replace TestReaderRefusesOtherObjects canRead && =>
 		canRead = canRead && m.credentials.header != nil
 	})
-	for _, c := range s.copies.ofImageLocked(imageID) {
+	for _, c := range cs.ofImageLocked(imageID) {
 		if fits(c.record) && !(canRead && c.needsRepair()) && c.addUser() {
 			return c, nil
 		}
@@ -199,16 +205,16 @@ func (s *Service) useCopy(imageID string, fits func(record) bool) (*fileCopy, er
 	if !canRead {
 		return nil, fmt.Errorf("this node has no valid token for the image, or another record: %w", chunk.ErrUnresolved)
 	}
-	ctx, cancel := context.WithCancel(s.ctx)
+	ctx, cancel := context.WithCancel(cs.tasks.ctx)
 	c := &fileCopy{record: r, cancel: cancel, changed: make(chan struct{}), users: 1}
-	if !s.startTask(func(context.Context) { s.runCopy(ctx, c) }) {
+	if !cs.tasks.start(func(context.Context) { cs.runCopy(ctx, c) }) {
 		cancel()
 		return nil, fmt.Errorf("this node stops: %w", chunk.ErrUnresolved)
 	}
-	if last := s.copies.byImage[r.slot()]; last != nil {
+	if last := cs.byImage[r.slot()]; last != nil {
 		replaceLocked(last, c)
 	}
-	s.copies.byImage[r.slot()] = c
+	cs.byImage[r.slot()] = c
 	return c, nil
 }
 
@@ -229,7 +235,7 @@ func (c *fileCopy) addUser() bool {
 }
 
 // leaveCopy ends a use. A copy without users is removed after some time; see maxIdle.
-func (s *Service) leaveCopy(c *fileCopy) {
+func (cs *Copies) leaveCopy(c *fileCopy) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.users--; c.users > 0 {
@@ -237,14 +243,14 @@ func (s *Service) leaveCopy(c *fileCopy) {
 	}
 	c.idleSince = time.Now()
 	c.idle = time.AfterFunc(idleInterval, func() {
-		free, total := s.freeSpace(s.ctx)
-		s.checkIdleCopy(c, free, total)
+		free, total := cs.folder.freeSpace(cs.tasks.ctx)
+		cs.checkIdleCopy(c, free, total)
 	})
 }
 
 // checkIdleCopy removes a copy without users if it has failed or is too old, or if the file system has little space.
-func (s *Service) checkIdleCopy(c *fileCopy, free, total int64) {
-	isFull := float64(free) <= keptFree*float64(total) || free < s.configuredFree(total)
+func (cs *Copies) checkIdleCopy(c *fileCopy, free, total int64) {
+	isFull := float64(free) <= keptFree*float64(total) || free < cs.folder.configuredFree(total)
 	c.mu.Lock()
 	idle := c.users == 0 && !c.removed
 	isOld := time.Since(c.idleSince) > maxIdle && (!c.wanted || time.Since(c.idleSince) > registry.HoldLife)
@@ -255,46 +261,46 @@ func (s *Service) checkIdleCopy(c *fileCopy, free, total int64) {
 	c.removed = c.removed || remove
 	c.mu.Unlock()
 	if remove {
-		s.removeCopy(c)
+		cs.removeCopy(c)
 	}
 }
 
-func (s *Service) removeCopy(c *fileCopy) {
-	s.copies.mu.Lock()
+func (cs *Copies) removeCopy(c *fileCopy) {
+	cs.mu.Lock()
 	held := c.replaces
 	c.replaces = nil
-	if slot := c.record.slot(); s.copies.byImage[slot] == c {
-		delete(s.copies.byImage, slot)
+	if slot := c.record.slot(); cs.byImage[slot] == c {
+		delete(cs.byImage, slot)
 		if held != nil {
-			s.copies.byImage[slot] = held
+			cs.byImage[slot] = held
 		}
 	}
-	s.copies.mu.Unlock()
+	cs.mu.Unlock()
 	if held != nil {
-		s.leaveCopy(held)
+		cs.leaveCopy(held)
 	}
 	c.cancel()
 }
 
 // runCopy reads the file and keeps it until the copy is removed.
-func (s *Service) runCopy(ctx context.Context, c *fileCopy) {
-	err := s.readFile(ctx, c)
+func (cs *Copies) runCopy(ctx context.Context, c *fileCopy) {
+	err := cs.readFile(ctx, c)
 	if err != nil && ctx.Err() == nil {
-		s.cfg.Log.Warn("the file of an image could not be read from the upstream service", "image", c.record.ID, "bytes", c.written, "error", err)
+		cs.cfg.Log.Warn("the file of an image could not be read from the upstream service", "image", c.record.ID, "bytes", c.written, "error", err)
 	}
 	if errors.Is(err, chunk.ErrCorrupt) {
 		c.update(func() { c.available = 0 }) // so that no cache gets more data after it has dropped the image
-		s.reject(c.record.ID)                // before a client notices the error and requests the rest
+		cs.cached.reject(c.record.ID)        // before a client notices the error and requests the rest
 	}
 	c.update(func() { c.err, c.failed = err, time.Now() })
 	if err != nil && c.file != nil {
-		s.emptyFile(c.file) // the space is free at once; the last user can stay for a long time
+		cs.folder.emptyFile(c.file) // the space is free at once; the last user can stay for a long time
 	}
-	s.keepFile(ctx, c)
+	cs.keepFile(ctx, c)
 }
 
-// keepFile waits until the copy or the Service ends. Then it deletes the file, unless a compute host holds it.
-func (s *Service) keepFile(ctx context.Context, c *fileCopy) {
+// keepFile waits until the copy or the node ends. Then it deletes the file, unless a compute host holds it.
+func (cs *Copies) keepFile(ctx context.Context, c *fileCopy) {
 	<-ctx.Done()
 	var held bool
 	c.update(func() {
@@ -308,7 +314,7 @@ func (s *Service) keepFile(ctx context.Context, c *fileCopy) {
 		return
 	}
 	if err := os.RemoveAll(c.folder); err != nil {
-		s.cfg.Log.Warn("a copy of an image is not deleted: delete its folder while the node is stopped", "folder", c.folder, "error", err)
+		cs.cfg.Log.Warn("a copy of an image is not deleted: delete its folder while the node is stopped", "folder", c.folder, "error", err)
 	}
 }
 
@@ -321,21 +327,21 @@ func (c *fileCopy) update(fn func()) {
 }
 
 // readFile reads the whole file. After a broken connection it continues.
-func (s *Service) readFile(ctx context.Context, c *fileCopy) error {
-	file, err := s.createCopyFile(ctx)
+func (cs *Copies) readFile(ctx context.Context, c *fileCopy) error {
+	file, err := cs.folder.createCopyFile(ctx)
 	if err != nil {
 		return err
 	}
 	c.update(func() { c.folder, c.file = filepath.Dir(file.Name()), file })
-	if err := s.reserveSpace(ctx, file, c.record.Size); err != nil {
+	if err := cs.reserveSpace(ctx, file, c.record.Size); err != nil {
 		return fmt.Errorf("%w of %d bytes: %w", errNoCopy, c.record.Size, err)
 	}
 	c.update(func() { c.began = time.Now() })
-	whole, chunks := newFileHash(c.record), newChunkHash(c.record.Size, s.cfg.Geometry.ChunkSize)
-	s.resume(ctx, c, whole, chunks)
+	whole, chunks := newFileHash(c.record), newChunkHash(c.record.Size, cs.cfg.Geometry.ChunkSize)
+	cs.resume(ctx, c, whole, chunks)
 	for tries := 0; c.written < c.record.Size; {
 		before := c.written
-		err := s.receive(ctx, c, whole, chunks)
+		err := cs.receive(ctx, c, whole, chunks)
 		if c.written == c.record.Size {
 			break
 		}
@@ -355,30 +361,30 @@ func (s *Service) readFile(ctx context.Context, c *fileCopy) error {
 	if !whole.isCorrect() {
 		return errWrongHash
 	}
-	s.checkDirect(c.record, chunks.digests)
+	cs.fetcher.checkDirect(c.record, chunks.digests)
 	if whole.Hash != nil {
-		s.rememberDigests(c.record, chunks.digests)
+		cs.images.rememberDigests(c.record, chunks.digests)
 	}
-	s.copies.mu.Lock()
+	cs.mu.Lock()
 	held := c.replaces
-	s.copies.mu.Unlock()
+	cs.mu.Unlock()
 	holds := held.currentHolds()
 	c.update(func() { c.available, c.digests, c.holds = c.record.Size, chunks.digests, holds })
 	if held != nil {
-		s.takeHolds(c, held)
+		cs.takeHolds(c, held)
 	}
 	return nil
 }
 
 // rememberDigests keeps the digests of a correct file, so that single ranges can be checked later.
-func (s *Service) rememberDigests(r record, digests []byte) {
-	s.images.ifKnown(r.ID, func(m *imageState) {
+func (t *imageTable) rememberDigests(r record, digests []byte) {
+	t.ifKnown(r.ID, func(m *imageState) {
 		if m.record.hasFileOf(r) { // else the image has another file by now
 			m.content.digests = digests
 		}
 	})
 	total := 0
-	s.images.all(func(m *imageState) {
+	t.all(func(m *imageState) {
 		if total += len(m.content.digests); total > maxDigestBytes {
 			m.content.digests = nil
 		}
@@ -386,8 +392,8 @@ func (s *Service) rememberDigests(r record, digests []byte) {
 }
 
 // removeIdleCopies frees the space of copies that nobody has read for some time.
-func (s *Service) removeIdleCopies(since time.Duration) {
-	for _, c := range s.copies.all() {
+func (cs *Copies) removeIdleCopies(since time.Duration) {
+	for _, c := range cs.all() {
 		c.mu.Lock()
 		idle, file := c.users == 0 && !c.removed && !c.isHeld(time.Now()) && time.Since(c.idleSince) >= since, c.file
 		c.removed = c.removed || idle
@@ -395,16 +401,16 @@ func (s *Service) removeIdleCopies(since time.Duration) {
 		if !idle {
 			continue
 		}
-		s.removeCopy(c)
+		cs.removeCopy(c)
 		if file != nil {
-			s.emptyFile(file) // the task of the copy closes the file later
+			cs.folder.emptyFile(file) // the task of the copy closes the file later
 		}
 	}
 }
 
 // receive sends one request for the rest of the file.
-func (s *Service) receive(ctx context.Context, c *fileCopy, whole fileHash, chunks *chunkHash) error {
-	body, err := s.openFile(ctx, c)
+func (cs *Copies) receive(ctx context.Context, c *fileCopy, whole fileHash, chunks *chunkHash) error {
+	body, err := cs.fetcher.openFile(ctx, c.record, c.written)
 	if err != nil {
 		return err
 	}
@@ -413,7 +419,7 @@ func (s *Service) receive(ctx context.Context, c *fileCopy, whole fileHash, chun
 	for c.written < c.record.Size {
 		k, err := body.Read(buf[:min(int64(len(buf)), c.record.Size-c.written)])
 		if k > 0 {
-			if err := s.appendToCopy(ctx, c, buf[:k], whole, chunks); err != nil {
+			if err := cs.appendToCopy(ctx, c, buf[:k], whole, chunks); err != nil {
 				return err
 			}
 		}
@@ -424,8 +430,8 @@ func (s *Service) receive(ctx context.Context, c *fileCopy, whole fileHash, chun
 	return nil
 }
 
-func (s *Service) appendToCopy(ctx context.Context, c *fileCopy, b []byte, whole fileHash, chunks *chunkHash) error {
-	if err := s.folder.WriteAt(ctx, c.file, b, c.written); err != nil {
+func (cs *Copies) appendToCopy(ctx context.Context, c *fileCopy, b []byte, whole fileHash, chunks *chunkHash) error {
+	if err := cs.folder.calls.WriteAt(ctx, c.file, b, c.written); err != nil {
 		return fmt.Errorf("%w: %w", errNoCopy, err)
 	}
 	whole.add(b)

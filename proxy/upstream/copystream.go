@@ -62,7 +62,7 @@ func (s *pieceStream) Close() error { return s.data.Close() }
 
 // copyReader reads a copy while it grows.
 type copyReader struct {
-	s       *Service
+	copies  *Copies
 	copy    *fileCopy
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -79,7 +79,7 @@ func (c *copyReader) Read(p []byte) (int, error) {
 	p = p[:min(int64(len(p)), available-c.pos)]
 	if c.digests {
 		copy(p, c.copy.digests[c.pos:])
-	} else if err := c.s.readCopy(c.ctx, c.copy, p, c.pos); err != nil {
+	} else if err := c.copies.readCopy(c.ctx, c.copy, p, c.pos); err != nil {
 		return 0, err
 	}
 	c.pos += int64(len(p))
@@ -103,7 +103,7 @@ func (c *copyReader) check(index int, d chunk.Digest) error {
 	}
 	c.copy.mu.Unlock()
 	if !isLogged {
-		c.s.cfg.Log.Error("the copy of an image on this node is damaged: check the disk of data_dir", "image", c.copy.record.ID, "chunk", index)
+		c.copies.cfg.Log.Error("the copy of an image on this node is damaged: check the disk of data_dir", "image", c.copy.record.ID, "chunk", index)
 	}
 	return fmt.Errorf("chunk %d is damaged: %w", index, chunk.ErrUnavailable)
 }
@@ -135,7 +135,7 @@ func (c *copyReader) wait() (available int64, err error) {
 func (c *copyReader) Close() error {
 	c.once.Do(func() {
 		c.cancel()
-		c.s.leaveCopy(c.copy)
+		c.copies.leaveCopy(c.copy)
 	})
 	return nil
 }

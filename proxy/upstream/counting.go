@@ -22,19 +22,19 @@ var dataPath = regexp.MustCompile(changedPath.String() + `/+file\b`)
 
 // roundTrip sends r, which is the request for q. All requests pass here, so the metrics and the history get each byte
 // of image data that arrives from the upstream service, whether or not a cache or a client uses it.
-func (s *Service) roundTrip(t http.RoundTripper, r *http.Request, q Request) (*http.Response, error) {
+func (c *Client) roundTrip(t http.RoundTripper, r *http.Request, q Request) (*http.Response, error) {
 	path := dataPath.FindStringSubmatch(cmp.Or(r.URL.Opaque, r.URL.Path))
 	if path == nil || r.Method != http.MethodGet || r.Header.Get("Range") == behindEnd {
-		return s.sendInTurn(t, r)
+		return c.sendInTurn(t, r)
 	}
 	fetch := history.Transfer{
 		Kind: history.Fetch, Image: strings.ToLower(path[1]), Target: history.Upstream, Forwarded: q.reason,
 	}
-	b := &countedBody{s: s, ctx: r.Context(), entry: s.cfg.History.Begin(fetch), isForwarded: q.reason != ""}
+	b := &countedBody{cfg: c.cfg, ctx: r.Context(), entry: c.cfg.History.Begin(fetch), isForwarded: q.reason != ""}
 	b.toSkip = q.From
-	s.images.ifKnown(fetch.Image, func(m *imageState) { b.isRefetch = !b.isForwarded && m.content.digests != nil })
+	c.images.ifKnown(fetch.Image, func(m *imageState) { b.isRefetch = !b.isForwarded && m.content.digests != nil })
 	wait := b.entry.Meter().Begin(meter.Store)
-	resp, err := s.sendInTurn(t, r)
+	resp, err := c.sendInTurn(t, r)
 	wait.End()
 	switch {
 	case err != nil:
@@ -54,7 +54,7 @@ func (s *Service) roundTrip(t http.RoundTripper, r *http.Request, q Request) (*h
 // countedBody is a response with image data.
 type countedBody struct {
 	io.ReadCloser
-	s                   *Service
+	cfg                 *settings
 	ctx                 context.Context
 	entry               *history.Entry
 	isForwarded, isPart bool
@@ -65,11 +65,11 @@ type countedBody struct {
 
 func (b *countedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	b.s.cfg.OnRead(n)
+	b.cfg.OnRead(n)
 	skipped := min(b.toSkip, int64(n))
 	b.toSkip -= skipped
-	if b.isForwarded && b.s.cfg.OnForward != nil {
-		b.s.cfg.OnForward(n - int(skipped))
+	if b.isForwarded && b.cfg.OnForward != nil {
+		b.cfg.OnForward(n - int(skipped))
 	}
 	if b.isRefetch {
 		b.entry.Meter().AddRefetched(int64(n))
@@ -100,18 +100,18 @@ func (b *countedBody) end(err error) {
 }
 
 // reasonToForward returns the value of history.Transfer.Forwarded for a download of f. f can be nil.
-func (s *Service) reasonToForward(f *File) string {
+func (cs *Copies) reasonToForward(f *File) string {
 	if f == nil {
 		return history.NotCacheable
 	}
-	if c := s.copies.newest(f.record.slot()); c != nil {
+	if c := cs.newest(f.record.slot()); c != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if errors.Is(c.err, unix.ENOSPC) || errors.Is(c.err, unix.EDQUOT) {
 			return history.NoSpace
 		}
-	} else if s.checkFolder() == nil && s.missingSpace(s.ctx, f.record.Size) > 0 { // only other nodes have tried
-		return history.NoSpace
+	} else if cs.folder.check() == nil && cs.folder.missingSpace(cs.tasks.ctx, f.record.Size) > 0 {
+		return history.NoSpace // only other nodes have tried
 	}
 	return history.CacheFailed
 }

@@ -21,7 +21,7 @@ func TestSkippedStartCountsOnlyAsRead(t *testing.T) {
 	testkit.Must(t, err)
 	header := http.Header{"X-Auth-Token": {"good"}, "Range": {"bytes=1000-"}}
 	q := Request{Method: "GET", Target: filePath(imageID), Header: header, File: &f, From: 1000}
-	resp, err := n.Forward(t.Context(), q)
+	resp, err := n.Forwarder.Forward(t.Context(), q)
 	testkit.Must(t, err)
 	defer resp.Body.Close()
 	got, err := io.ReadAll(resp.Body)
@@ -49,8 +49,8 @@ func TestHistoryCountsRepeatedReads(t *testing.T) {
 		_, err := n.read("good", 0, -1)
 		testkit.Must(t, err)
 		n.waitForIdleCopy()
-		n.removeIdleCopies(0)
-		n.RemoveCached(imageID)
+		n.Copies.removeIdleCopies(0)
+		n.Cached.RemoveCached(imageID)
 	}
 	found, err := h.Search(ctx, history.Query{Kind: history.Fetch, SumBy: history.ByImage})
 	testkit.Must(t, err)

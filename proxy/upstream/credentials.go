@@ -31,18 +31,18 @@ func (c *credentials) forget() {
 
 // keepCredentials stores the credentials of a client that the upstream service has accepted at this time. The service may
 // refuse the earlier ones by now. The caller holds the lock of the image table.
-func (s *Service) keepCredentials(kept *credentials, c client, at time.Time) {
+func (p *permissions) keepCredentials(kept *credentials, c sender, at time.Time) {
 	expires := c.expires
 	if expires.IsZero() {
 		expires = at.Add(maxCredentialsLife)
 	}
-	if s.ctx.Err() != nil || kept.header != nil && expires.Before(kept.expires) && expires.Before(at.Add(soon)) {
+	if p.tasks.ctx.Err() != nil || kept.header != nil && expires.Before(kept.expires) && expires.Before(at.Add(soon)) {
 		return
 	}
 	kept.forget()
 	*kept = credentials{header: c.credentials, expires: expires, timer: time.AfterFunc(time.Until(expires), func() {
-		s.images.mu.Lock()
-		defer s.images.mu.Unlock()
+		p.images.mu.Lock()
+		defer p.images.mu.Unlock()
 		//mutate:false TestCredentialsAreForgotten
 		if !time.Now().Before(kept.expires) {
 			kept.forget()
@@ -51,14 +51,14 @@ func (s *Service) keepCredentials(kept *credentials, c client, at time.Time) {
 }
 
 // credentialsFor returns credentials with which the file of an image can be read, or nil.
-func (s *Service) credentialsFor(imageID string) (h http.Header) {
-	s.images.ifKnown(imageID, func(m *imageState) { h = m.credentials.header })
+func (t *imageTable) credentialsFor(imageID string) (h http.Header) {
+	t.ifKnown(imageID, func(m *imageState) { h = m.credentials.header })
 	return h
 }
 
 // dropCredentials forgets credentials that the upstream service has refused.
-func (s *Service) dropCredentials(imageID string, refused http.Header) {
-	s.images.ifKnown(imageID, func(m *imageState) {
+func (t *imageTable) dropCredentials(imageID string, refused http.Header) {
+	t.ifKnown(imageID, func(m *imageState) {
 		if maps.EqualFunc(m.credentials.header, refused, slices.Equal) {
 			m.credentials.forget()
 		}

@@ -29,9 +29,18 @@ type withdrawn struct {
 	since   time.Time
 }
 
+// Disks asks the nodes for the complete copies that compute hosts use, and holds these copies.
+type Disks struct {
+	cfg       *settings
+	images    *imageTable
+	downloads *Downloads
+	readers   *Readers
+	nodes     *nodes
+}
+
 // ImageBySHA1 returns the id of the image whose id has this SHA-1, if a client has downloaded it from a node.
-func (s *Service) ImageBySHA1(ctx context.Context, sum [sha1.Size]byte) (string, error) {
-	answer, err := s.askNodes(ctx, lookupTimeout, question{Kind: askImageBySHA1, SHA1: sum})
+func (d *Disks) ImageBySHA1(ctx context.Context, sum [sha1.Size]byte) (string, error) {
+	answer, err := d.nodes.askAll(ctx, lookupTimeout, question{Kind: askImageBySHA1, SHA1: sum})
 	if err != nil {
 		// A compute host hides the file of a guest if no node knows the image. So a node that hangs must not look like that.
 		//mutate:replace TestNodeThatHangsDelaysNoLookup noDisk(err) => noDisk(chunk.ErrNotFound)
@@ -49,14 +58,14 @@ func noDisk(err error) error {
 }
 
 // findImage answers ImageBySHA1 for this node.
-func (s *Service) findImage(sum [sha1.Size]byte) ([]byte, error) {
+func (cs *Copies) findImage(sum [sha1.Size]byte) ([]byte, error) {
 	var ids []string
-	s.images.all(func(m *imageState) {
+	cs.images.all(func(m *imageState) {
 		if m.record.ID != "" {
 			ids = append(ids, m.record.ID)
 		}
 	})
-	for _, c := range s.copies.all() {
+	for _, c := range cs.all() {
 		ids = append(ids, c.record.ID)
 	}
 	for _, id := range ids {
@@ -68,39 +77,38 @@ func (s *Service) findImage(sum [sha1.Size]byte) ([]byte, error) {
 }
 
 // IsCopied is like HasCopy, but begins no copy.
-func (s *Service) IsCopied(ctx context.Context, imageID string) bool {
-	_, err := s.askNodes(ctx, lookupTimeout, question{Kind: askHasCopy, Image: imageID})
+func (d *Disks) IsCopied(ctx context.Context, imageID string) bool {
+	_, err := d.nodes.askAll(ctx, lookupTimeout, question{Kind: askHasCopy, Image: imageID})
 	return err == nil
 }
 
 // HasCopy reports whether a node has a complete copy of an image. If none has, a node begins to make one. That node must
 // know about all others that they have none, so that the file is not read twice.
-func (s *Service) HasCopy(ctx context.Context, imageID string) bool {
-	_, err := s.askNodes(ctx, lookupTimeout, question{Kind: askHasCopy, Image: imageID})
+func (d *Disks) HasCopy(ctx context.Context, imageID string) bool {
+	_, err := d.nodes.askAll(ctx, lookupTimeout, question{Kind: askHasCopy, Image: imageID})
 	if err == nil {
 		return true
 	}
 	if errors.Is(err, chunk.ErrNotFound) {
-		err = s.beginCopy(ctx, imageID)
+		err = d.beginCopy(ctx, imageID)
 	}
 	if err != nil {
-		s.cfg.Log.Info("no node makes a complete copy of an image, so compute hosts must download it", "image", imageID, "error", err)
+		d.cfg.Log.Info("no node makes a complete copy of an image, so compute hosts must download it", "image", imageID, "error", err)
 	}
 	return false
 }
 
 // beginCopy makes the reader of an image read the whole file. If that node has restarted or left, another one becomes the reader.
-func (s *Service) beginCopy(ctx context.Context, imageID string) error {
+func (d *Disks) beginCopy(ctx context.Context, imageID string) error {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	r := &readerStream{s: s, ctx: ctx}
+	r := &readerStream{readers: d.readers, ctx: ctx}
 	for failed := ""; ; {
-		node, err := s.findReader(ctx, question{Image: imageID, Failed: failed})
+		node, err := d.readers.findReader(ctx, question{Image: imageID, Failed: failed})
 		if err != nil {
 			return err
 		}
-		_, err = s.askNode(ctx, node, question{Kind: askCopy, Image: imageID})
-		//mutate:true TestCopyBeginsAfterRestartOfReader
+		_, err = d.nodes.ask(ctx, node, question{Kind: askCopy, Image: imageID})
 		if err == nil || !r.mayRetry(node, err) {
 			return err
 		}
@@ -109,33 +117,32 @@ func (s *Service) beginCopy(ctx context.Context, imageID string) error {
 }
 
 // startCopy makes this node read the file of an image, if its disk has enough space for a held copy.
-func (s *Service) startCopy(imageID string) error {
-	r, _, _ := s.images.record(imageID)
+func (cs *Copies) startCopy(imageID string) error {
+	r, _, _ := cs.images.record(imageID)
 	r.ID = imageID // also if the node has forgotten the record
 	size := r.Size
-	//mutate:false TestWantedCopyCountsItsSpaceOnce
-	if c := s.copies.newest(r.slot()); c != nil && c.state() >= reads { // it has its space already
+	if c := cs.newest(r.slot()); c != nil && c.state() >= reads { // it has its space already
 		size = 0
 	}
-	if free, total := s.freeSpace(s.ctx); float64(free-size) <= keptFree*float64(total) {
+	if free, total := cs.folder.freeSpace(cs.tasks.ctx); float64(free-size) <= keptFree*float64(total) {
 		return errNoSpace
 	}
-	c, err := s.useCopy(imageID, func(other record) bool { return other.slot() == r.slot() })
+	c, err := cs.useCopy(imageID, func(other record) bool { return other.slot() == r.slot() })
 	if err != nil {
 		return err
 	}
 	c.update(func() { c.wanted = true })
-	s.leaveCopy(c)
+	cs.leaveCopy(c)
 	return nil
 }
 
 // useCompleteCopy returns the copy of an image if it is complete, else nil. A held copy comes first, so that all holds are
 // on one file. The caller ends the use with leaveCopy.
-func (s *Service) useCompleteCopy(imageID string) *fileCopy {
-	s.copies.mu.Lock()
-	defer s.copies.mu.Unlock()
+func (cs *Copies) useCompleteCopy(imageID string) *fileCopy {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
 	for _, onlyHeld := range []bool{true, false} {
-		for _, c := range s.copies.ofImageLocked(imageID) {
+		for _, c := range cs.ofImageLocked(imageID) {
 			if c.state() == hasRead && (!onlyHeld || c.isHeldNow()) && c.addUser() {
 				return c
 			}
@@ -145,11 +152,11 @@ func (s *Service) useCompleteCopy(imageID string) *fileCopy {
 }
 
 // HoldImage creates or renews the hold of a host on a complete copy. A host must hold a withdrawn image already.
-func (s *Service) HoldImage(ctx context.Context, imageID, host string, withdrawn bool) error {
+func (d *Disks) HoldImage(ctx context.Context, imageID, host string, withdrawn bool) error {
 	if err := registry.CheckText("The name of the host", host, 255); err != nil {
 		return err
 	}
-	_, err := s.askNodes(ctx, electionTimeout, question{Kind: askHold, Image: imageID, Host: host, IsHeld: withdrawn})
+	_, err := d.nodes.askAll(ctx, electionTimeout, question{Kind: askHold, Image: imageID, Host: host, IsHeld: withdrawn})
 	if err != nil {
 		return noDisk(err)
 	}
@@ -157,8 +164,8 @@ func (s *Service) HoldImage(ctx context.Context, imageID, host string, withdrawn
 }
 
 // EndHold ends the hold of a host, if there is one.
-func (s *Service) EndHold(ctx context.Context, imageID, host string) error {
-	answer, err := s.askNodes(ctx, electionTimeout, question{Kind: askEndOfHold, Image: imageID, Host: host})
+func (d *Disks) EndHold(ctx context.Context, imageID, host string) error {
+	answer, err := d.nodes.askAll(ctx, electionTimeout, question{Kind: askEndOfHold, Image: imageID, Host: host})
 	if string(answer) == isForeign {
 		return registry.ErrForeignHold
 	}
@@ -169,10 +176,10 @@ func (s *Service) EndHold(ctx context.Context, imageID, host string) error {
 }
 
 // HeldImage returns an image that a host holds, for a compute host to which the upstream service has refused it.
-func (s *Service) HeldImage(ctx context.Context, imageID string) (image.Image, error) {
-	answer, err := s.askNodes(ctx, electionTimeout, question{Kind: askHeldRecord, Image: imageID})
+func (d *Disks) HeldImage(ctx context.Context, imageID string) (image.Image, error) {
+	answer, err := d.nodes.askAll(ctx, electionTimeout, question{Kind: askHeldRecord, Image: imageID})
 	if err != nil {
-		if m, ok := s.withdrawnImage(imageID, s.cfg.MaxStaleness+s.cfg.OutageGrace); ok && !errors.Is(err, chunk.ErrNotFound) {
+		if m, ok := d.withdrawnImage(imageID, d.cfg.MaxStaleness+d.cfg.OutageGrace); ok && !errors.Is(err, chunk.ErrNotFound) {
 			return m, nil
 		}
 		return image.Image{}, noDisk(err)
@@ -181,36 +188,36 @@ func (s *Service) HeldImage(ctx context.Context, imageID string) (image.Image, e
 	if err := json.Unmarshal(answer, &w); err != nil {
 		return image.Image{}, err
 	}
-	s.images.update(imageID, func(m *imageState) { m.withdrawn = w })
-	return s.newFile(w.record).Image, nil
+	d.images.update(imageID, func(m *imageState) { m.withdrawn = w })
+	return d.downloads.newFile(w.record).Image, nil
 }
 
 // IsHolder reports whether a user held an image when HeldImage last returned it. If the node with the copy names no
 // users, all count.
-func (s *Service) IsHolder(_ context.Context, imageID, user string) (bool, error) {
+func (d *Disks) IsHolder(_ context.Context, imageID, user string) (bool, error) {
 	var w withdrawn
-	s.images.ifKnown(imageID, func(m *imageState) { w = m.withdrawn })
+	d.images.ifKnown(imageID, func(m *imageState) { w = m.withdrawn })
 	return !w.since.IsZero() && (w.Holders == nil || registry.IsHolder(user, w.Holders)), nil
 }
 
 // WithdrawnImage returns an image that HeldImage has returned less than Config.MaxStaleness ago. So not every read of
 // a guest needs a request to the upstream service.
-func (s *Service) WithdrawnImage(imageID string) (image.Image, bool) {
-	return s.withdrawnImage(imageID, s.cfg.MaxStaleness)
+func (d *Disks) WithdrawnImage(imageID string) (image.Image, bool) {
+	return d.withdrawnImage(imageID, d.cfg.MaxStaleness)
 }
 
-func (s *Service) withdrawnImage(imageID string, age time.Duration) (image.Image, bool) {
+func (d *Disks) withdrawnImage(imageID string, age time.Duration) (image.Image, bool) {
 	var w withdrawn
-	s.images.ifKnown(imageID, func(m *imageState) { w = m.withdrawn })
+	d.images.ifKnown(imageID, func(m *imageState) { w = m.withdrawn })
 	if w.since.IsZero() || time.Since(w.since) > age {
 		return image.Image{}, false
 	}
-	return s.newFile(w.record).Image, true
+	return d.downloads.newFile(w.record).Image, true
 }
 
 // ReadOrder returns the blocks of an image in the order in which guests read them when they boot, or nil.
-func (s *Service) ReadOrder(ctx context.Context, imageID string) ([]uint32, error) {
-	answer, err := s.askNodes(ctx, electionTimeout, question{Kind: askReadOrder, Image: imageID})
+func (d *Disks) ReadOrder(ctx context.Context, imageID string) ([]uint32, error) {
+	answer, err := d.nodes.askAll(ctx, electionTimeout, question{Kind: askReadOrder, Image: imageID})
 	if errors.Is(err, chunk.ErrNotFound) {
 		return nil, nil
 	}
@@ -221,9 +228,9 @@ func (s *Service) ReadOrder(ctx context.Context, imageID string) ([]uint32, erro
 }
 
 // SaveReadOrder stores the order of a boot.
-func (s *Service) SaveReadOrder(ctx context.Context, imageID string, blocks []uint32) error {
+func (d *Disks) SaveReadOrder(ctx context.Context, imageID string, blocks []uint32) error {
 	order := registry.EncodeReadOrder(blocks[:min(len(blocks), maxReadOrder)])
-	if _, err := s.askNodes(ctx, electionTimeout, question{Kind: askSaveReadOrder, Image: imageID, Order: order}); err != nil {
+	if _, err := d.nodes.askAll(ctx, electionTimeout, question{Kind: askSaveReadOrder, Image: imageID, Order: order}); err != nil {
 		return noDisk(err)
 	}
 	return nil

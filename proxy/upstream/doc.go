@@ -2,10 +2,27 @@
 // neither a database nor a service user. It asks the upstream service for the permission to download an image, keeps the
 // data in its cache, and forwards all other requests.
 //
-// A download passes through these steps: Service.File asks for the permission of the caller (access.go). File.Open reads the
-// data through the cache (body.go). The cache asks Service.OpenRange for chunks that no node has (source.go). One node of the
-// cluster, the reader of the image, then reads the whole file (copy.go), or only a short range if clients need no more and the
-// upstream service can send it (ranges.go).
+// New connects these parts. Each part uses only parts in earlier rows. A question that a node asks itself is the
+// exception: the question goes to Service.answer, like that of another node.
+//
+//	Part          File          Job
+//	Client        client.go     sends the requests, and knows whether the upstream service works
+//	permissions   access.go     decides who may download an image
+//	Responses     read.go       shares records and schemas between clients with the same identity
+//	CachedData    cached.go     lists and drops the data in the cache
+//	nodes         question.go   asks the nodes of the cluster
+//	fetcher       ranges.go     requests a file or a range
+//	folder        folder.go     limits the calls to the disk, and knows its free space
+//	Copies        copy.go       writes, keeps and removes the copies of files
+//	Readers       source.go     elects the node that reads a file, and reads from that node
+//	Downloads     body.go       gives a permitted client the checked file
+//	Disks         disks.go      finds and holds complete copies for compute hosts
+//	Forwarder     forward.go    passes on all other requests
+//
+// A download passes through these steps: Downloads.File asks for the permission of the caller. File.Open reads the data
+// through the cache. The cache asks Readers.OpenRange for chunks that no node has. One node of the cluster, the reader
+// of the image, gets the call Copies.OpenCopy. The reader then reads the whole file, or only a short range if clients
+// need no more and the upstream service can send it.
 //
 // Most image stores of a Glance refuse ranges, and only the whole file can be compared with the hash in its record. So the
 // reader reads each file once from its start into a temporary copy on its disk, from which the ranges for the cache come while
@@ -48,6 +65,7 @@
 // image (images.go), and the copies of files (copy.go). A permission counts only together with the state of its image. A copy
 // needs neither, because it can outlive its image.
 //
-// Each table has its own lock. copyTable.mu and responseTable.mu are the outer locks; imageTable.mu, fileCopy.mu and Service.mu
-// are never held together. No I/O happens under a lock.
+// The parts share only the settings, the tasks and the states of the images. Copies.mu and Responses.mu are the outer
+// locks; imageTable.mu, fileCopy.mu and Client.mu are never held together. tasks.mu is the innermost lock. No I/O
+// happens under a lock.
 package upstream

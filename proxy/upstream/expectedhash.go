@@ -41,14 +41,14 @@ const (
 var imagePath = regexp.MustCompile(`^/v2(?:\.\d+)?/images(?:/([0-9a-fA-F-]{36})(?:/(\w+))?)?$`)
 
 // forwardChange is Forward for a request that can change an image.
-func (s *Service) forwardChange(ctx context.Context, q Request) (resp *http.Response, err error) {
+func (f *Forwarder) forwardChange(ctx context.Context, q Request) (resp *http.Response, err error) {
 	target, _, _ := strings.Cut(q.Target, "?")
 	decoded, _ := url.PathUnescape(target)
 	m := imagePath.FindStringSubmatch(path.Clean(decoded))
 	if m == nil {
-		return s.forward(ctx, q)
+		return f.forward(ctx, q)
 	}
-	c := imageCall{s: s, id: m[1], header: q.Header.Clone()}
+	c := imageCall{forwarder: f, id: m[1], header: q.Header.Clone()}
 	switch part := m[2]; {
 	case q.Method == http.MethodPost && c.id == "":
 		dropInheritedHash(&q)
@@ -60,7 +60,7 @@ func (s *Service) forwardChange(ctx context.Context, q Request) (resp *http.Resp
 			return nil, q.refuse(err)
 		}
 	}
-	return s.forward(ctx, q)
+	return f.forward(ctx, q)
 }
 
 // refuse closes the body, as a forwarded request does.
@@ -139,9 +139,9 @@ func parseImage(fields map[string]jsontext.Value) image.Image {
 
 // imageCall sends this node's requests about one image, with the credentials of the client.
 type imageCall struct {
-	s      *Service
-	id     string
-	header http.Header // of the client's request
+	forwarder *Forwarder
+	id        string
+	header    http.Header // of the client's request
 }
 
 var errNoRecord = image.Errorf(image.Unavailable, "The Image service behind this node does not return the image.")
@@ -159,7 +159,7 @@ func (c imageCall) send(ctx context.Context, method, target, patch string, answe
 		q.Header.Set("Content-Type", "application/openstack-images-v2.1-json-patch")
 		q.Body, q.Size = io.NopCloser(strings.NewReader(patch)), int64(len(patch))
 	}
-	resp, err := c.s.forward(ctx, q)
+	resp, err := c.forwarder.forward(ctx, q)
 	if err != nil {
 		return 0, err
 	}
@@ -243,7 +243,7 @@ func (c imageCall) upload(ctx context.Context, q Request) (*http.Response, error
 		}
 		q.Body = file
 	}
-	resp, err := c.s.forward(ctx, q)
+	resp, err := c.forwarder.forward(ctx, q)
 	if mismatch := file.mismatch(); mismatch != nil {
 		if err == nil {
 			resp.Body.Close()
@@ -274,7 +274,7 @@ func (c imageCall) awaitQueued(ctx context.Context, want bool) {
 func (c imageCall) removeExpectedHash(ctx context.Context) {
 	patch := fmt.Sprintf(`[{"op": "remove", "path": "/%s"}]`, image.ExpectedHashProperty)
 	if code, err := c.send(ctx, http.MethodPatch, "/v2/images/"+c.id, patch, nil); code != http.StatusOK {
-		c.s.cfg.Log.Warn("an uploaded image keeps the property glimpse_expected_hash, because the upstream service "+
+		c.forwarder.cfg.Log.Warn("an uploaded image keeps the property glimpse_expected_hash, because the upstream service "+
 			"has not removed it", "image", c.id, "status", code, "error", err)
 	}
 }

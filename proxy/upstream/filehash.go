@@ -127,7 +127,7 @@ func (b *hashedBody) Read(p []byte) (int, error) {
 	b.left -= int64(n)
 	//mutate:false proxy/api.TestWrongFileWithoutCacheIsCut
 	if b.left == 0 && !b.hash.isCorrect() {
-		b.file.s.reject(b.file.record.ID)
+		b.file.downloads.cached.reject(b.file.record.ID)
 		return 0, errWrongHash
 	}
 	if b.left > 0 && errors.Is(err, io.EOF) {

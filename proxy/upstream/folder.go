@@ -22,41 +22,51 @@ const (
 	folderTimeout = time.Minute
 )
 
-func newFolderGate(c Config) *gate.Gate {
-	return gate.New(gate.Config{Timeout: folderTimeout, Probe: func() { _, _, _ = vfs.OS{}.FreeSpace(c.Folder) }})
+// folder is Config.Folder with its free space.
+type folder struct {
+	cfg       *settings
+	tasks     *tasks
+	calls     *gate.Gate    // for all calls for which a request waits
+	reserving chan struct{} // full while a copy reserves its space, so that two copies don't count the same free bytes
 }
 
-// checkFolder returns an error while a call hangs, so that only the first downloads wait for a silent folder.
-func (s *Service) checkFolder() error {
-	if s.folder.Silence() >= newCopyTimeout {
+func newFolder(cfg *settings, t *tasks) *folder {
+	path := cfg.Folder
+	calls := gate.New(gate.Config{Timeout: folderTimeout, Probe: func() { _, _, _ = vfs.OS{}.FreeSpace(path) }})
+	return &folder{cfg: cfg, tasks: t, calls: calls, reserving: make(chan struct{}, 1)}
+}
+
+// check returns an error while a call hangs, so that only the first downloads wait for a silent folder.
+func (f *folder) check() error {
+	if f.calls.Silence() >= newCopyTimeout {
 		return fmt.Errorf("%w: %w", errNoCopy, gate.ErrSilent)
 	}
 	return nil
 }
 
-// isFolderSick reports whether other nodes are better readers.
-func (s *Service) isFolderSick() bool {
-	return s.checkFolder() != nil || s.cfg.IsFolderSick != nil && s.cfg.IsFolderSick()
+// isSick reports whether other nodes are better readers.
+func (f *folder) isSick() bool {
+	return f.check() != nil || f.cfg.IsFolderSick != nil && f.cfg.IsFolderSick()
 }
 
 // freeSpace returns the free bytes of the file system for copies, and its size. Both are 0 if they are unknown.
-func (s *Service) freeSpace(ctx context.Context) (free, total int64) {
-	space, _ := s.folder.Get(ctx, func() (space [2]int64, err error) {
-		space[0], space[1], err = vfs.OS{}.FreeSpace(s.cfg.Folder)
+func (f *folder) freeSpace(ctx context.Context) (free, total int64) {
+	space, _ := f.calls.Get(ctx, func() (space [2]int64, err error) {
+		space[0], space[1], err = vfs.OS{}.FreeSpace(f.cfg.Folder)
 		return space, err
 	}, nil)
 	return space[0], space[1]
 }
 
 // createCopyFile creates the folder of a copy with its file.
-func (s *Service) createCopyFile(ctx context.Context) (*os.File, error) {
-	if err := s.checkFolder(); err != nil {
+func (f *folder) createCopyFile(ctx context.Context) (*os.File, error) {
+	if err := f.check(); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, newCopyTimeout)
 	defer cancel()
-	file, err := s.folder.Get(ctx, func() (*os.File, error) {
-		folder, err := os.MkdirTemp(s.cfg.Folder, "copy-")
+	file, err := f.calls.Get(ctx, func() (*os.File, error) {
+		folder, err := os.MkdirTemp(f.cfg.Folder, "copy-")
 		if err != nil {
 			return nil, err
 		}
@@ -83,21 +93,21 @@ var errCopyHangs = fmt.Errorf("%w: %w", errNoCopy, gate.ErrSilent)
 
 // readCopy fills p from the file of a copy. It leaves a silent folder early if the download has another way: a range from the
 // upstream service, or forwarding before the first byte.
-func (s *Service) readCopy(ctx context.Context, c *fileCopy, p []byte, off int64) error {
+func (cs *Copies) readCopy(ctx context.Context, c *fileCopy, p []byte, off int64) error {
 	hasOtherWay := false
-	s.images.ifKnown(c.record.ID, func(m *imageState) {
-		hasOtherWay = m.credentials.header != nil && off == 0 || s.mayReadDirectly(m, dataPart, off)
+	cs.images.ifKnown(c.record.ID, func(m *imageState) {
+		hasOtherWay = m.credentials.header != nil && off == 0 || m.mayReadDirectly(cs.cfg.Geometry, dataPart, off)
 	})
-	if hasOtherWay && s.checkFolder() != nil {
+	if hasOtherWay && cs.folder.check() != nil {
 		return errCopyHangs
 	}
 	wait := ctx
 	if hasOtherWay {
 		var cancel context.CancelFunc
-		wait, cancel = context.WithTimeout(ctx, newCopyTimeout+time.Second) // so checkFolder knows the silence afterwards
+		wait, cancel = context.WithTimeout(ctx, newCopyTimeout+time.Second) // so check knows the silence afterwards
 		defer cancel()
 	}
-	err := s.folder.For("", c.file.Name()).ReadAt(wait, c.file, p, off)
+	err := cs.folder.calls.For("", c.file.Name()).ReadAt(wait, c.file, p, off)
 	if err == nil {
 		return nil
 	}
@@ -121,6 +131,6 @@ func allocate(file *os.File, size int64) error {
 }
 
 // emptyFile frees the space of a copy that is still open.
-func (s *Service) emptyFile(file *os.File) {
-	_ = s.folder.DoLong(s.ctx, func() error { return file.Truncate(0) }, nil) // else its removal frees the space
+func (f *folder) emptyFile(file *os.File) {
+	_ = f.calls.DoLong(f.tasks.ctx, func() error { return file.Truncate(0) }, nil) // else its removal frees the space
 }

@@ -17,7 +17,7 @@ func TestRangesReplaceCopyInSilentFolder(t *testing.T) {
 	g := newGlance(t, 1<<20)
 	g.ranges.Store(true)
 	n := newTestNode(t, g, "n1", nil)
-	n.folder = gate.New(gate.Config{Calls: 1})
+	n.Copies.folder.calls = gate.New(gate.Config{Calls: 1})
 	if _, err := n.read("good", 0, -1); err != nil {
 		t.Fatal(err)
 	}
@@ -29,11 +29,11 @@ func TestRangesReplaceCopyInSilentFolder(t *testing.T) {
 
 // silenceFolder empties the cache, and blocks a gate that runs one call at a time.
 func silenceFolder(t *testing.T, n *node) {
-	for _, o := range n.Service.cache.Objects() {
-		n.Service.cache.Drop(o.Key)
+	for _, o := range n.Cached.cache.Objects() {
+		n.Cached.cache.Drop(o.Key)
 	}
 	hangs := make(chan struct{})
-	go n.folder.Do(context.Background(), func() error {
+	go n.Copies.folder.calls.Do(context.Background(), func() error {
 		close(hangs)
 		<-t.Context().Done()
 		return nil
@@ -44,7 +44,7 @@ func silenceFolder(t *testing.T, n *node) {
 func TestOtherNodeReplacesReaderWithSilentFolder(t *testing.T) {
 	t.Parallel()
 	reader, other, way, _ := twoWays(t)
-	reader.folder = gate.New(gate.Config{Calls: 1, Timeout: time.Hour})
+	reader.Copies.folder.calls = gate.New(gate.Config{Calls: 1, Timeout: time.Hour})
 	if _, err := reader.read("good", 0, -1); err != nil {
 		t.Fatal(err)
 	}
@@ -62,8 +62,8 @@ func TestHangingCallLeavesOtherCopiesReadable(t *testing.T) {
 	defer file.Close()
 	n := newTestNode(t, newGlance(t, 1), "n1", nil)
 	synctest.Test(t, func(t *testing.T) {
-		s := &Service{folder: newFolderGate(n.cfg), images: n.images}
-		s.folder.Do(t.Context(), func() error { return pause.For(t.Context(), time.Hour) }, nil)
+		s := &Copies{cfg: n.cfg, folder: newFolder(n.cfg, n.tasks), images: n.images}
+		s.folder.calls.Do(t.Context(), func() error { return pause.For(t.Context(), time.Hour) }, nil)
 		testkit.Must(t, s.readCopy(t.Context(), &fileCopy{file: file}, make([]byte, 4), 0))
 	})
 }

@@ -22,7 +22,7 @@ type getFunc func(context.Context) (*http.Response, error)
 
 // getEarliest returns the result of get, or an earlier response to a repetition. At most two requests are open.
 // The caller ends ctx when it closes the response.
-func (s *Service) getEarliest(ctx context.Context, imageID string, isRange bool, get getFunc) (*http.Response, error) {
+func (f *fetcher) getEarliest(ctx context.Context, imageID string, isRange bool, get getFunc) (*http.Response, error) {
 	firstCtx, endFirst := context.WithCancel(ctx)
 	laterCtx, endLater := context.WithCancel(ctx)
 	var isDecided atomic.Bool
@@ -38,7 +38,7 @@ func (s *Service) getEarliest(ctx context.Context, imageID string, isRange bool,
 	}
 	repeated := make(chan *http.Response)
 	go func() {
-		resp := s.repeatForLaterClients(laterCtx, imageID, isRange, get) //nolint:bodyclose // decide or the caller does
+		resp := f.repeatForLaterClients(laterCtx, imageID, isRange, get) //nolint:bodyclose // decide or the caller does
 		if resp != nil {
 			decide(resp, endFirst)
 		}
@@ -57,11 +57,11 @@ func (s *Service) getEarliest(ctx context.Context, imageID string, isRange bool,
 
 // repeatForLaterClients returns nil when ctx ends. It ignores failures, because the first request can be their cause:
 // some volumes allow only one attachment. It adds no request to the queue of a busy upstream service.
-func (s *Service) repeatForLaterClients(ctx context.Context, imageID string, isRange bool, get getFunc) *http.Response {
+func (f *fetcher) repeatForLaterClients(ctx context.Context, imageID string, isRange bool, get getFunc) *http.Response {
 	sent := time.Now()
-	for pause.For(ctx, max(s.stallInterval, repeatInterval-time.Since(sent))) == nil {
-		_, err := s.askNodes(ctx, lookupTimeout, question{Kind: askDownload, Image: imageID, Age: time.Since(sent)})
-		if err != nil || !s.answersNow(ctx) {
+	for pause.For(ctx, max(f.cfg.stallInterval, repeatInterval-time.Since(sent))) == nil {
+		_, err := f.nodes.askAll(ctx, lookupTimeout, question{Kind: askDownload, Image: imageID, Age: time.Since(sent)})
+		if err != nil || !f.client.answersNow(ctx) {
 			continue
 		}
 		sent = time.Now()

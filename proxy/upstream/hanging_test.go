@@ -102,7 +102,7 @@ func TestSlowStoreKeepsFirstRequest(t *testing.T) {
 
 func TestResumedCopyRepeatsRequestThatStops(t *testing.T) {
 	simulateLine(t, func(t *testing.T, l *line, n *node) {
-		cached := n.cache.NewLevel("cached", n)
+		cached := n.cache.NewLevel("cached", n.Readers)
 		n.cfg.OpenCached = func(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
 			return cached.OpenResident(ctx, o, off, n, func(int) bool { return false })
 		}

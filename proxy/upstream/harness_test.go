@@ -157,6 +157,7 @@ func (g *glance) serveFile(w http.ResponseWriter, r *http.Request) {
 // node is a Service with a cache.
 type node struct {
 	*Service
+	cfg   *settings
 	t     *testing.T
 	id    string
 	cache *cachestore.Store
@@ -180,8 +181,8 @@ func newTestNode(t *testing.T, g *glance, id string, peers Peers) *node {
 	testkit.Must(t, err)
 	store, err := cachestore.Open(t.Context(), cachestore.Config{Geometry: geometry, Memory: 200 * geometry.ChunkSize, ReadAhead: 4, FetchStreams: 2})
 	testkit.Must(t, err)
-	s.Bind(clientCache{store, store.NewLevel("client", store.NewLevel("zone", store.NewLevel("home", s)))})
-	n := &node{Service: s, t: t, id: id, cache: store}
+	s.Cached.Bind(clientCache{store, store.NewLevel("client", store.NewLevel("zone", store.NewLevel("home", s.Readers)))})
+	n := &node{Service: s, cfg: s.Client.cfg, t: t, id: id, cache: store}
 	t.Cleanup(func() {
 		if err := store.Close(context.Background()); err != nil {
 			t.Error(err)
@@ -193,7 +194,7 @@ func newTestNode(t *testing.T, g *glance, id string, peers Peers) *node {
 
 // file returns the image for the owner of a token.
 func (n *node) file(token string) (File, bool, error) {
-	return n.File(n.t.Context(), Download{ImageID: imageID, Caller: identity.Identity{UserID: strings.TrimRight(token, "0123456789")}, Header: http.Header{"X-Auth-Token": {token}}})
+	return n.Downloads.File(n.t.Context(), Download{ImageID: imageID, Caller: identity.Identity{UserID: strings.TrimRight(token, "0123456789")}, Header: http.Header{"X-Auth-Token": {token}}})
 }
 
 // read downloads a range; n is -1 for all bytes from off.
@@ -253,7 +254,7 @@ func (p testPeers) OpenCopy(ctx context.Context, id string, o chunk.Object, off,
 	if err != nil {
 		return nil, err
 	}
-	st, err := n.Service.OpenCopy(ctx, o, off, length)
+	st, err := n.Copies.OpenCopy(ctx, o, off, length)
 	if err != nil {
 		return nil, err
 	}
@@ -277,7 +278,7 @@ func (s peerStream) Next() (chunk.Piece, error) {
 func (p testPeers) Forget(_ context.Context, image string) {
 	for _, id := range p.Others() {
 		if n, err := p.get(id); err == nil {
-			n.Service.Forget(image)
+			n.Cached.Forget(image)
 		}
 	}
 }

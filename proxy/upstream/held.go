@@ -53,10 +53,10 @@ func (c *fileCopy) isHeldNow() bool {
 }
 
 // hold creates or renews the hold of a host. onlyHeld requires that a host holds the copy already.
-func (s *Service) hold(c *fileCopy, host string, onlyHeld bool) error {
+func (cs *Copies) hold(c *fileCopy, host string, onlyHeld bool) error {
 	now, name, holds := time.Now(), holdFile(host), c.currentHolds()
 	held, isNew, isFull := len(holds) > 0, holds[name].IsZero(), len(holds) >= registry.MaxHolds
-	free, total := s.freeSpace(s.ctx)
+	free, total := cs.folder.freeSpace(cs.tasks.ctx)
 	switch {
 	case held && isNew && isFull:
 		return fmt.Errorf("%d hosts hold the image: %w", registry.MaxHolds, chunk.ErrNotFound)
@@ -163,36 +163,36 @@ func (c *fileCopy) saveReadOrder(order []byte) error {
 }
 
 // loadCopies opens the held copies of an earlier process, and deletes all others.
-func (s *Service) loadCopies() error {
-	folders, err := os.ReadDir(s.cfg.Folder)
+func (cs *Copies) loadCopies() error {
+	folders, err := os.ReadDir(cs.cfg.Folder)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	for _, f := range folders {
-		folder := filepath.Join(s.cfg.Folder, f.Name())
-		c, err := s.loadCopy(folder)
+		folder := filepath.Join(cs.cfg.Folder, f.Name())
+		c, err := cs.loadCopy(folder)
 		//mutate:false TestUnreadableHeldCopyIsNotDeleted
 		if unreadable := (*fs.PathError)(nil); errors.As(err, &unreadable) && !errors.Is(err, fs.ErrNotExist) {
-			s.cfg.Log.Error("a copy of an image can't be read, and guests may need it: repair the disk of data_dir and restart the node, or delete the folder", "folder", folder, "error", err)
+			cs.cfg.Log.Error("a copy of an image can't be read, and guests may need it: repair the disk of data_dir and restart the node, or delete the folder", "folder", folder, "error", err)
 			continue
 		}
 		if err != nil {
 			if !errors.Is(err, fs.ErrNotExist) { // it was never held
-				s.cfg.Log.Warn("a copy of an image that compute hosts held is lost", "folder", folder, "error", err)
+				cs.cfg.Log.Warn("a copy of an image that compute hosts held is lost", "folder", folder, "error", err)
 			}
 			if err := os.RemoveAll(folder); err != nil {
 				return err
 			}
 			continue
 		}
-		s.copies.byImage[c.record.slot()] = c
-		s.leaveCopy(c)
+		cs.byImage[c.record.slot()] = c
+		cs.leaveCopy(c)
 	}
 	return nil
 }
 
 // loadCopy opens a held copy. The error is fs.ErrNotExist if no host holds it.
-func (s *Service) loadCopy(folder string) (*fileCopy, error) {
+func (cs *Copies) loadCopy(folder string) (*fileCopy, error) {
 	c := &fileCopy{folder: folder, changed: make(chan struct{}), users: 1, holds: map[string]time.Time{}}
 	b, err := os.ReadFile(filepath.Join(folder, recordFile))
 	if err != nil {
@@ -220,14 +220,14 @@ func (s *Service) loadCopy(folder string) (*fileCopy, error) {
 		return nil, err
 	}
 	info, err := c.file.Stat()
-	if want := c.record.object(digestsPart, s.cfg.Geometry).Size; err != nil || info.Size() != c.record.Size || int64(len(c.digests)) != want {
+	if want := c.record.object(digestsPart, cs.cfg.Geometry).Size; err != nil || info.Size() != c.record.Size || int64(len(c.digests)) != want {
 		c.file.Close()
 		return nil, errors.Join(err, errors.New("its files have a wrong size"))
 	}
 	c.available = c.record.Size
-	ctx, cancel := context.WithCancel(s.ctx)
+	ctx, cancel := context.WithCancel(cs.tasks.ctx)
 	c.cancel = cancel
-	s.tasks.Go(func() { s.keepFile(ctx, c) })
+	cs.tasks.start(func(context.Context) { cs.keepFile(ctx, c) })
 	return c, nil
 }
 
@@ -245,7 +245,7 @@ func (c *fileCopy) needsRepair() bool {
 	return !c.repair.IsZero() && !time.Now().Before(c.repair)
 }
 
-// replaceLocked makes next the successor of last, or of its held predecessor. The caller holds copyTable.mu.
+// replaceLocked makes next the successor of last, or of its held predecessor. The caller holds Copies.mu.
 func replaceLocked(last, next *fileCopy) {
 	if last.replaces != nil {
 		next.replaces, last.replaces = last.replaces, nil
@@ -274,7 +274,7 @@ func (c *fileCopy) currentHolds() map[string]time.Time {
 }
 
 // takeHolds stores the holds of a complete copy on the disk, and then removes them from the copy that it replaces.
-func (s *Service) takeHolds(c, held *fileCopy) {
+func (cs *Copies) takeHolds(c, held *fileCopy) {
 	holds := c.currentHolds()
 	err := c.save()
 	for name := range holds {
@@ -286,15 +286,15 @@ func (s *Service) takeHolds(c, held *fileCopy) {
 		err = (vfs.OS{}).SyncDir(c.folder)
 	}
 	if err != nil {
-		s.cfg.Log.Error("the new copy of an image does not survive a restart, so the old one stays: check the disk of data_dir", "image", c.record.ID, "error", err)
+		cs.cfg.Log.Error("the new copy of an image does not survive a restart, so the old one stays: check the disk of data_dir", "image", c.record.ID, "error", err)
 		return
 	}
-	s.copies.mu.Lock()
+	cs.mu.Lock()
 	isMine := c.replaces == held
 	if isMine {
 		c.replaces = nil
 	}
-	s.copies.mu.Unlock()
+	cs.mu.Unlock()
 	if !isMine { // c was removed or replaced
 		return
 	}
@@ -304,5 +304,5 @@ func (s *Service) takeHolds(c, held *fileCopy) {
 	for name := range holds {
 		_ = os.Remove(filepath.Join(held.folder, name)) // else it expires after a restart
 	}
-	s.leaveCopy(held)
+	cs.leaveCopy(held)
 }

@@ -24,7 +24,7 @@ import (
 // waitForCopy waits until a node has a complete copy of the image.
 func (n *node) waitForCopy() {
 	n.t.Helper()
-	testkit.WaitUntil(n.t, "the node has a copy", func() bool { return n.HasCopy(n.t.Context(), imageID) })
+	testkit.WaitUntil(n.t, "the node has a copy", func() bool { return n.Disks.HasCopy(n.t.Context(), imageID) })
 }
 
 // newNodeWithHeldImage returns a node with a complete copy that a host holds, and its Glance.
@@ -35,16 +35,16 @@ func newNodeWithHeldImage(t *testing.T) (*glance, *node) {
 	if _, err := n.read("good", 0, -1); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Must(t, n.HoldImage(t.Context(), imageID, "host", false))
+	testkit.Must(t, n.Disks.HoldImage(t.Context(), imageID, "host", false))
 	return g, n
 }
 
 // readHeld reads the whole held image.
 func (n *node) readHeld(t *testing.T) string {
 	t.Helper()
-	m, err := n.HeldImage(t.Context(), imageID)
+	m, err := n.Disks.HeldImage(t.Context(), imageID)
 	testkit.Must(t, err)
-	b, err := n.FileOf(m).Open(t.Context(), 0, *m.Size)
+	b, err := n.Downloads.FileOf(m).Open(t.Context(), 0, *m.Size)
 	testkit.Must(t, err)
 	defer b.Close()
 	var out writer
@@ -69,15 +69,15 @@ func TestHeldImageOutlivesItsDeletion(t *testing.T) {
 			t.Fatal(ok, err)
 		}
 	}
-	if id, err := nodes[1].ImageBySHA1(t.Context(), sha1.Sum([]byte(imageID))); err != nil || id != imageID { //nolint:gosec // as in Nova
+	if id, err := nodes[1].Disks.ImageBySHA1(t.Context(), sha1.Sum([]byte(imageID))); err != nil || id != imageID { //nolint:gosec // as in Nova
 		t.Errorf("the image with this SHA-1: %q, %v", id, err)
 	}
-	if err := nodes[0].HoldImage(t.Context(), imageID, "host1", false); image.KindOf(err) != image.NotFound {
+	if err := nodes[0].Disks.HoldImage(t.Context(), imageID, "host1", false); image.KindOf(err) != image.NotFound {
 		t.Errorf("a hold without a complete copy: %v", err)
 	}
 	nodes[0].waitForCopy()
-	testkit.Must(t, nodes[0].HoldImage(t.Context(), imageID, "host1", false))
-	testkit.Must(t, nodes[1].SaveReadOrder(t.Context(), imageID, []uint32{3, 1, 2}))
+	testkit.Must(t, nodes[0].Disks.HoldImage(t.Context(), imageID, "host1", false))
+	testkit.Must(t, nodes[1].Disks.SaveReadOrder(t.Context(), imageID, []uint32{3, 1, 2}))
 	if sent := g.sent.Load(); sent != int64(len(g.data)) {
 		t.Errorf("the upstream service has sent %d bytes", sent)
 	}
@@ -88,21 +88,21 @@ func TestHeldImageOutlivesItsDeletion(t *testing.T) {
 		restarted := newTestNode(t, g, n.id, n.cfg.Peers)
 		n.Close()
 		restarted.cfg.Folder = n.cfg.Folder
-		testkit.Must(t, restarted.loadCopies())
+		testkit.Must(t, restarted.Copies.loadCopies())
 		all.Store(n.id, restarted)
 	}
 	n, _ := testPeers{nodes: all}.get("n1")
-	testkit.Must(t, n.HoldImage(t.Context(), imageID, "host2", true))
+	testkit.Must(t, n.Disks.HoldImage(t.Context(), imageID, "host2", true))
 	if n.readHeld(t) != g.data {
 		t.Error("the node returns wrong data")
 	}
-	if order, err := n.ReadOrder(t.Context(), imageID); err != nil || !slices.Equal(order, []uint32{3, 1, 2}) {
+	if order, err := n.Disks.ReadOrder(t.Context(), imageID); err != nil || !slices.Equal(order, []uint32{3, 1, 2}) {
 		t.Errorf("read order: %v, %v", order, err)
 	}
 	for _, host := range []string{"host1", "host2"} {
-		testkit.Must(t, n.EndHold(t.Context(), imageID, host))
+		testkit.Must(t, n.Disks.EndHold(t.Context(), imageID, host))
 	}
-	if _, err := n.HeldImage(t.Context(), imageID); image.KindOf(err) != image.NotFound {
+	if _, err := n.Disks.HeldImage(t.Context(), imageID); image.KindOf(err) != image.NotFound {
 		t.Errorf("after all holds have ended: %v", err)
 	}
 }
@@ -113,10 +113,10 @@ func TestWithdrawnImageNeedsHold(t *testing.T) {
 	if _, err := n.read("good", 0, -1); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.HoldImage(t.Context(), imageID, "host", true); image.KindOf(err) != image.NotFound {
+	if err := n.Disks.HoldImage(t.Context(), imageID, "host", true); image.KindOf(err) != image.NotFound {
 		t.Errorf("the first hold on a withdrawn image: %v", err)
 	}
-	if _, err := n.HeldImage(t.Context(), imageID); image.KindOf(err) != image.NotFound {
+	if _, err := n.Disks.HeldImage(t.Context(), imageID); image.KindOf(err) != image.NotFound {
 		t.Errorf("a withdrawn image without a hold: %v", err)
 	}
 }
@@ -124,15 +124,15 @@ func TestWithdrawnImageNeedsHold(t *testing.T) {
 func TestDamagedHeldCopyIsNotUsed(t *testing.T) {
 	g, n := newNodeWithHeldImage(t)
 	damageCopy(t, n)
-	n.RemoveCached("")
+	n.Cached.RemoveCached("")
 	if got, err := n.read("good", 0, -1); err == nil && got != g.data {
 		t.Error("the client has received damaged data")
 	}
-	n.RemoveCached("")
+	n.Cached.RemoveCached("")
 	if got, err := n.read("good", 0, -1); err != nil || got != g.data {
 		t.Errorf("after the node has found the damage: %d bytes, %v", len(got), err)
 	}
-	testkit.Must(t, n.HoldImage(t.Context(), imageID, "host", true))
+	testkit.Must(t, n.Disks.HoldImage(t.Context(), imageID, "host", true))
 }
 
 // damageLog counts the log lines about damage.
@@ -159,10 +159,10 @@ func TestDamagedHeldCopyStaysReadable(t *testing.T) {
 	deleted := "deleted"
 	g.status.Store(&deleted)
 	for try := range 3 {
-		n.RemoveCached("")
-		m, err := n.HeldImage(t.Context(), imageID)
+		n.Cached.RemoveCached("")
+		m, err := n.Disks.HeldImage(t.Context(), imageID)
 		testkit.Must(t, err)
-		f := n.FileOf(m)
+		f := n.Downloads.FileOf(m)
 		for _, off := range []int64{300 << 10, 0} {
 			b, err := f.Open(t.Context(), off, 4<<10)
 			var out writer
@@ -204,13 +204,13 @@ func TestHoldsOutliveChangeOfRecord(t *testing.T) {
 	if _, err := n.read("good", 0, -1); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Must(t, n.HoldImage(t.Context(), imageID, "host", false))
+	testkit.Must(t, n.Disks.HoldImage(t.Context(), imageID, "host", false))
 	g.hash = hash
-	n.noteChange(filePath(imageID))
+	n.Responses.noteChange(filePath(imageID))
 	if got, err := n.read("good", 0, -1); err != nil || got != g.data {
 		t.Fatal(len(got), err)
 	}
-	testkit.Must(t, n.HoldImage(t.Context(), imageID, "host", true))
+	testkit.Must(t, n.Disks.HoldImage(t.Context(), imageID, "host", true))
 	if n.readHeld(t) != g.data {
 		t.Error("the node returns wrong data")
 	}
@@ -226,11 +226,11 @@ func TestUnreadableHeldCopyIsNotDeleted(t *testing.T) {
 	testkit.Must(t, os.Mkdir(digests, 0o700)) // it can't be read as a file
 	restarted := newTestNode(t, g, "n1", nil)
 	restarted.cfg.Folder = n.cfg.Folder
-	testkit.Must(t, restarted.loadCopies())
+	testkit.Must(t, restarted.Copies.loadCopies())
 	testkit.Must(t, os.Remove(digests))
 	testkit.Must(t, os.Rename(digests+".saved", digests))
-	testkit.Must(t, restarted.loadCopies())
-	testkit.Must(t, restarted.HoldImage(t.Context(), imageID, "host", true))
+	testkit.Must(t, restarted.Copies.loadCopies())
+	testkit.Must(t, restarted.Disks.HoldImage(t.Context(), imageID, "host", true))
 }
 
 // A node that restarts loses its tokens, and its copies without a hold. Other nodes still take it for the reader.
@@ -245,10 +245,10 @@ func TestCopyBeginsAfterRestartOfReader(t *testing.T) {
 		t.Fatal(ok, err)
 	}
 	nodes[1].images.update(imageID, func(m *imageState) { m.readers.set("", "n1") })
-	if nodes[1].HasCopy(t.Context(), imageID) {
+	if nodes[1].Disks.HasCopy(t.Context(), imageID) {
 		t.Fatal("a node has a copy")
 	}
-	if nodes[1].readState(imageID, "") < reads {
+	if nodes[1].Copies.readState(imageID, "") < reads {
 		t.Error("no node makes a copy")
 	}
 }
@@ -275,14 +275,14 @@ func TestNodeThatHangsDelaysNoLookup(t *testing.T) {
 	p := hangingPeers{testPeers{"n1", new(sync.Map)}, make(chan error, 10)}
 	n := newTestNode(t, g, "n1", p)
 	sum := sha1.Sum([]byte(imageID)) //nolint:gosec // as in Nova
-	if _, err := n.ImageBySHA1(t.Context(), sum); image.KindOf(err) != image.Unavailable {
+	if _, err := n.Disks.ImageBySHA1(t.Context(), sum); image.KindOf(err) != image.Unavailable {
 		t.Errorf("an image that only the other node may know: %v", err)
 	}
 	<-p.ended
 	if _, ok, err := n.file("good"); !ok || err != nil {
 		t.Fatal(ok, err)
 	}
-	_, err := n.ImageBySHA1(t.Context(), sum)
+	_, err := n.Disks.ImageBySHA1(t.Context(), sum)
 	testkit.Must(t, err)
 	if err := <-p.ended; !errors.Is(err, context.Canceled) {
 		t.Errorf("the lookup has waited for the node: %v", err)
@@ -291,14 +291,14 @@ func TestNodeThatHangsDelaysNoLookup(t *testing.T) {
 
 func TestExpiredHoldsDoNotCount(t *testing.T) {
 	_, n := newNodeWithHeldImage(t)
-	c := n.useCompleteCopy(imageID)
-	defer n.leaveCopy(c)
+	c := n.Copies.useCompleteCopy(imageID)
+	defer n.Copies.leaveCopy(c)
 	c.mu.Lock()
 	for i := range registry.MaxHolds {
 		c.holds[holdFile(strconv.Itoa(i))] = time.Now()
 	}
 	c.mu.Unlock()
-	testkit.Must(t, n.HoldImage(t.Context(), imageID, "host2", false))
+	testkit.Must(t, n.Disks.HoldImage(t.Context(), imageID, "host2", false))
 }
 
 func TestWantedCopyCountsItsSpaceOnce(t *testing.T) {
@@ -308,5 +308,5 @@ func TestWantedCopyCountsItsSpaceOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.images.update(imageID, func(m *imageState) { m.record.Size = 1 << 60 }) // more than any disk has
-	testkit.Must(t, n.startCopy(imageID))
+	testkit.Must(t, n.Copies.startCopy(imageID))
 }

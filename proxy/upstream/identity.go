@@ -25,13 +25,13 @@ var keystoneAddress = regexp.MustCompile(`^Keystone uri=['"]([^'"]+)['"]`)
 // Authenticator identifies callers with the Keystone that the upstream service names in its 401
 // responses. If it names none, or if this node can't reach that Keystone, all callers are anonymous, and their
 // permissions belong to their credentials. keystone contains the other settings.
-func (s *Service) Authenticator(keystone identity.KeystoneConfig) identity.Authenticator {
+func (c *Client) Authenticator(keystone identity.KeystoneConfig) identity.Authenticator {
 	keystone.OwnTokens = true
-	return &authenticator{s: s, keystone: keystone, retryDelay: time.Minute}
+	return &authenticator{client: c, keystone: keystone, retryDelay: time.Minute}
 }
 
 type authenticator struct {
-	s          *Service
+	client     *Client
 	keystone   identity.KeystoneConfig
 	retryDelay time.Duration // between two attempts to reach Keystone
 	search     singleflight.Group
@@ -64,9 +64,9 @@ func (a *authenticator) find() error {
 	if a.found.Load() != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(a.s.ctx, a.s.checkTimeout)
+	ctx, cancel := context.WithTimeout(a.client.tasks.ctx, a.client.cfg.checkTimeout)
 	defer cancel()
-	challenge, err := a.s.requestWithoutToken(ctx)
+	challenge, err := a.client.requestWithoutToken(ctx)
 	if err != nil {
 		return err
 	}
@@ -76,16 +76,16 @@ func (a *authenticator) find() error {
 	}
 	if m := keystoneAddress.FindStringSubmatch(challenge); m != nil {
 		a.keystone.AuthURL = m[1]
-		k, err := identity.Keystone(a.s.ctx, a.keystone)
+		k, err := identity.Keystone(a.client.tasks.ctx, a.keystone)
 		if err != nil {
 			return err
 		}
 		if err := k.CheckConnection(ctx); err == nil {
 			auth = k
-			a.s.cfg.Log.Info("the tokens of callers are validated by the Keystone of the upstream service", "auth_url", m[1])
+			a.client.cfg.Log.Info("the tokens of callers are validated by the Keystone of the upstream service", "auth_url", m[1])
 		} else {
-			defer a.s.startTask(func(ctx context.Context) { a.awaitKeystone(ctx, k) })
-			a.s.cfg.Log.Warn("this node can't reach the Keystone of the upstream service, so it asks the upstream service about each token. Instant boot and glimpse pull --raw don't work until it can. Set registry.ca_file, or auth.mode: keystone and auth.keystone.auth_url", "auth_url", m[1], "error", err)
+			defer a.client.tasks.start(func(ctx context.Context) { a.awaitKeystone(ctx, k) })
+			a.client.cfg.Log.Warn("this node can't reach the Keystone of the upstream service, so it asks the upstream service about each token. Instant boot and glimpse pull --raw don't work until it can. Set registry.ca_file, or auth.mode: keystone and auth.keystone.auth_url", "auth_url", m[1], "error", err)
 		}
 	}
 	a.found.Store(&auth)
@@ -98,7 +98,7 @@ func (a *authenticator) awaitKeystone(ctx context.Context, k *identity.KeystoneA
 		if k.CheckConnection(ctx) == nil {
 			auth := identity.Authenticator(k)
 			a.found.Store(&auth)
-			a.s.cfg.Log.Info("this node can reach the Keystone of the upstream service")
+			a.client.cfg.Log.Info("this node can reach the Keystone of the upstream service")
 			return
 		}
 	}
@@ -107,8 +107,8 @@ func (a *authenticator) awaitKeystone(ctx context.Context, k *identity.KeystoneA
 
 // requestWithoutToken returns the WWW-Authenticate header of the upstream service. It is "" only if the service requires no
 // credentials: some proxies refuse a request without this header.
-func (s *Service) requestWithoutToken(ctx context.Context) (challenge string, err error) {
-	resp, err := s.ask(ctx, "/v2/images?limit=1", client{credentials: http.Header{}, validated: true}, "")
+func (c *Client) requestWithoutToken(ctx context.Context) (challenge string, err error) {
+	resp, err := c.ask(ctx, "/v2/images?limit=1", sender{credentials: http.Header{}, validated: true}, "")
 	if err != nil {
 		return "", err
 	}
@@ -121,12 +121,12 @@ func (s *Service) requestWithoutToken(ctx context.Context) (challenge string, er
 		if challenge == "" {
 			need = IdentityHeaders
 		}
-		s.needs.Store(int32(need))
+		c.needs.Store(int32(need))
 		//mutate:replace TestRefusalWithoutChallengeMakesNobodyAdmin challenge, "unknown" => challenge
 		return cmp.Or(challenge, "unknown"), nil
 	// Some load balancers answer 200 with a web page while no service works.
 	case code == http.StatusOK && strings.Contains(resp.Header.Get("Content-Type"), "json"):
-		s.needs.Store(int32(Nothing))
+		c.needs.Store(int32(Nothing))
 		return challenge, nil
 	case code == http.StatusInternalServerError: // for example because its database does not work
 		return "", fmt.Errorf("%w: it answered %d", errNotWorking, code)
@@ -147,24 +147,24 @@ const (
 
 // Needs returns what the upstream service requires from its callers. The node asks again until the answer is Credentials,
 // so that it notices when the operator turns authentication on.
-func (s *Service) Needs(ctx context.Context) (Need, error) {
-	for Need(s.needs.Load()) != Credentials {
-		err := s.Check(ctx)
-		if err == nil || s.needs.Load() != 0 {
+func (c *Client) Needs(ctx context.Context) (Need, error) {
+	for Need(c.needs.Load()) != Credentials {
+		err := c.Check(ctx)
+		if err == nil || c.needs.Load() != 0 {
 			break
 		}
-		if !s.IsSilent() || ctx.Err() != nil {
+		if !c.IsSilent() || ctx.Err() != nil {
 			return 0, unavailable(err)
 		}
 	}
-	return Need(s.needs.Load()), nil
+	return Need(c.needs.Load()), nil
 }
 
 // Check returns an error if the upstream service does not answer like an Image service.
-func (s *Service) Check(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, s.checkTimeout)
+func (c *Client) Check(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.checkTimeout)
 	defer cancel()
-	if _, err := s.requestWithoutToken(ctx); err != nil {
+	if _, err := c.requestWithoutToken(ctx); err != nil {
 		return fmt.Errorf("registry.url: %w", err)
 	}
 	return nil
@@ -172,12 +172,12 @@ func (s *Service) Check(ctx context.Context) error {
 
 // StartCheck logs a warning if the address of the upstream service leads to another service. The node starts anyway, and
 // reports an outage like any other.
-func (s *Service) StartCheck() { s.startTask(s.reportWrongAddress) }
+func (c *Client) StartCheck() { c.tasks.start(c.reportWrongAddress) }
 
-func (s *Service) reportWrongAddress(ctx context.Context) {
-	err := s.Check(ctx)
-	if ok, _ := s.Reachable(); ok && err != nil && !errors.Is(err, errNotWorking) && ctx.Err() == nil {
-		s.wrongAddress.Do(func() { s.cfg.Log.Warn("the address in registry.url does not lead to an Image service", "error", err) })
+func (c *Client) reportWrongAddress(ctx context.Context) {
+	err := c.Check(ctx)
+	if ok, _ := c.Reachable(); ok && err != nil && !errors.Is(err, errNotWorking) && ctx.Err() == nil {
+		c.wrongAddress.Do(func() { c.cfg.Log.Warn("the address in registry.url does not lead to an Image service", "error", err) })
 	}
 }
 

@@ -36,8 +36,8 @@ type imageState struct {
 	checkedKey chunk.Key // of the file at the last File.Check
 	checked    time.Time
 
-	readers readers // as this node has heard
-	elected readers // as this node has decided, if it is the coordinator
+	readers readerIDs // as this node has heard
+	elected readerIDs // as this node has decided, if it is the coordinator
 }
 
 // content has the results of reading the file of imageState.record.

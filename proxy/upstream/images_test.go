@@ -17,13 +17,13 @@ func otherID(i int) string { return fmt.Sprintf("22222222-2222-4222-8222-%012d",
 func (n *node) useOtherImages() {
 	for i := range maxImages {
 		for range 3 {
-			n.remember(accessKey{image: otherID(i)}, record{ID: otherID(i), Size: 1}, time.Now(), time.Now(), client{})
+			n.Downloads.permissions.remember(accessKey{image: otherID(i)}, record{ID: otherID(i), Size: 1}, time.Now(), time.Now(), sender{})
 		}
 	}
 }
 
 func (n *node) isPermitted(token string) bool {
-	_, _, ok := n.permission(accessKey{imageID, mustClient(n.t, token).identity})
+	_, _, ok := n.Downloads.permissions.permission(accessKey{imageID, mustClient(n.t, token).identity})
 	return ok
 }
 
@@ -38,7 +38,7 @@ func TestNewImageSurvivesOutageAfterManyOthers(t *testing.T) {
 	g := newGlance(t, 300<<10)
 	n := newTestNode(t, g, "n1", nil)
 	for i := range maxPermissions {
-		n.permissions.Add(accessKey{image: otherID(i)}, time.Now())
+		n.Downloads.permissions.granted.Add(accessKey{image: otherID(i)}, time.Now())
 	}
 	n.useOtherImages()
 	n.cfg.MaxStaleness = 0
@@ -56,13 +56,13 @@ func TestChangeOutlivesStateOfImage(t *testing.T) {
 		"other images": (*node).useOtherImages,
 		"other changes": func(n *node) {
 			for i := range maxImages {
-				n.noteChange("/v2/images/" + otherID(i))
+				n.Responses.noteChange("/v2/images/" + otherID(i))
 			}
 		},
 	} {
 		n := newTestNode(t, newGlance(t, 1), "n1", nil)
 		n.mustPermit("good")
-		n.noteChange("/v2/images/" + imageID + "/members/p")
+		n.Responses.noteChange("/v2/images/" + imageID + "/members/p")
 		forget(n)
 		n.mustPermit("goodother")
 		if n.isPermitted("good") || !n.isPermitted("goodother") {
@@ -75,22 +75,22 @@ func TestRequestsWithoutPermissionDisplaceNoImage(t *testing.T) {
 	n := newTestNode(t, newGlance(t, 1), "n1", nil)
 	n.mustPermit("good")
 	for i := range maxImages + maxUploads {
-		n.noteChange("/v2/images/" + otherID(i))
-		testkit.Must(t, n.BeginUpload(t.Context(), otherID(i), registry.UploadRequest{ID: "req", Size: -1}))
+		n.Responses.noteChange("/v2/images/" + otherID(i))
+		testkit.Must(t, n.Forwarder.BeginUpload(t.Context(), otherID(i), registry.UploadRequest{ID: "req", Size: -1}))
 	}
 	if !n.isPermitted("good") {
 		t.Error("the permission is lost")
 	}
-	if n.BeginUpload(t.Context(), otherID(maxImages+maxUploads-1), registry.UploadRequest{ID: "req", Size: -1}) == nil {
+	if n.Forwarder.BeginUpload(t.Context(), otherID(maxImages+maxUploads-1), registry.UploadRequest{ID: "req", Size: -1}) == nil {
 		t.Error("the last upload is forgotten")
 	}
 }
 
 func TestRejectionOutlivesManyOtherImages(t *testing.T) {
 	n := newTestNode(t, newGlance(t, 1), "n1", nil)
-	n.Forget(imageID)
+	n.Cached.Forget(imageID)
 	n.useOtherImages()
-	if n.newFile(record{ID: imageID}).Rejected().IsZero() {
+	if n.Downloads.newFile(record{ID: imageID}).Rejected().IsZero() {
 		t.Error("the node has forgotten that the image had wrong data")
 	}
 	for i := range maxImages {
@@ -106,11 +106,11 @@ func TestResponseFromBeforeChangeIsNotShared(t *testing.T) {
 	g := newGlance(t, 1)
 	n := newTestNode(t, g, "n1", nil)
 	q := Request{Target: "/v2/images/" + imageID, Header: http.Header{"X-Auth-Token": {"good"}}}
-	before := n.lastChangeOf(imageID)
-	n.noteChange(q.Target)
-	_, err := n.readShared(t.Context(), q, "key", imageID, before)
+	before := n.Responses.lastChangeOf(imageID)
+	n.Responses.noteChange(q.Target)
+	_, err := n.Responses.readShared(t.Context(), q, "key", imageID, before)
 	testkit.Must(t, err)
-	if n.responses.byRequest.Len() != 0 {
+	if n.Responses.byRequest.Len() != 0 {
 		t.Error("the response is kept")
 	}
 }
@@ -119,14 +119,14 @@ func TestNewResponseIsSharedAfterManyOthers(t *testing.T) {
 	g := newGlance(t, 1)
 	n := newTestNode(t, g, "n1", nil)
 	for i := range maxSharedResponses {
-		n.responses.byRequest.Add(otherID(i), &Response{image: otherID(i)})
+		n.Responses.byRequest.Add(otherID(i), &Response{image: otherID(i)})
 	}
 	for i := range 3 {
 		q := Request{Target: "/v2/images/" + imageID, Header: http.Header{"X-Auth-Token": {"good"}}}
-		if _, ok, err := n.Read(t.Context(), q, identity.Identity{UserID: "good"}); !ok || err != nil {
+		if _, ok, err := n.Responses.Read(t.Context(), q, identity.Identity{UserID: "good"}); !ok || err != nil {
 			t.Fatal(ok, err)
 		}
-		n.noteChange("/v2/images/" + otherID(i))
+		n.Responses.noteChange("/v2/images/" + otherID(i))
 	}
 	if small := g.small.Load(); small != 1 {
 		t.Errorf("%d requests for the record instead of one", small)

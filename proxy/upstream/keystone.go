@@ -2,8 +2,8 @@ package upstream
 
 import "glimpse/proxy/access/identity"
 
-// KeystoneOf returns the Keystone that validates the tokens for an authenticator, or nil. The result of Service.Authenticator
-// finds its Keystone with the first request.
+// KeystoneOf returns the Keystone that validates the tokens for an authenticator, or nil. The result of
+// Client.Authenticator finds its Keystone with the first request.
 func KeystoneOf(auth identity.Authenticator) *identity.KeystoneAuth {
 	if a, ok := auth.(*authenticator); ok && a.found.Load() != nil {
 		auth = *a.found.Load()

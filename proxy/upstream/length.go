@@ -17,7 +17,7 @@ const maxBuffered = 8 << 20
 
 // neededSize returns the size of the file that q downloads, if the client needs a length. 0: unknown. The request for
 // the record comes before the download, which could occupy the last worker of the upstream service.
-func (s *Service) neededSize(ctx context.Context, q Request) int64 {
+func (f *Forwarder) neededSize(ctx context.Context, q Request) int64 {
 	path, _, _ := strings.Cut(q.Target, "?")
 	id := dataPath.FindStringSubmatch(path)
 	if !q.NeedsLength || q.Method != http.MethodGet || id == nil {
@@ -30,7 +30,7 @@ func (s *Service) neededSize(ctx context.Context, q Request) int64 {
 	for _, name := range []string{"Accept", "Accept-Encoding", "Range", "Content-Range"} {
 		h.Del(name)
 	}
-	resp, err := s.Forward(ctx, Request{Method: http.MethodGet, Target: "/v2/images/" + id[1], Header: h})
+	resp, err := f.Forward(ctx, Request{Method: http.MethodGet, Target: "/v2/images/" + id[1], Header: h})
 	if err != nil {
 		return 0
 	}

@@ -63,7 +63,7 @@ func (f File) pace(ctx context.Context, body chunk.Body, off, end int64) (chunk.
 	last, at, isMissing := f.lastMissing(off, end)
 	// The fetch of the last byte delays a range that comes without a copy. With space, this node can make a copy later.
 	hasEnd := end == f.record.Size
-	if !isMissing || !hasEnd && !f.s.lacksSpace(ctx, f.record.Size) {
+	if !isMissing || !hasEnd && !f.downloads.folder.lacksSpace(ctx, f.record.Size) {
 		return body, nil
 	}
 	b := &pacedBody{Body: body, file: f, hasEnd: hasEnd}
@@ -73,7 +73,7 @@ func (f File) pace(ctx context.Context, body chunk.Body, off, end int64) (chunk.
 			return
 		}
 		b.fetching.Go(func() {
-			first, err := f.s.cache.Open(b.ctx, last, at, 1)
+			first, err := f.downloads.cached.cache.Open(b.ctx, last, at, 1)
 			if err == nil {
 				first.Close()
 			}
@@ -92,14 +92,14 @@ func (f File) pace(ctx context.Context, body chunk.Body, off, end int64) (chunk.
 // lastMissing returns the last byte that a download from off to end needs and that this node lacks. After a cluster has
 // read the whole file, missing chunks say nothing, because other nodes usually have them.
 func (f File) lastMissing(off, end int64) (o chunk.Object, at int64, isMissing bool) {
-	g, data := f.s.cfg.Geometry, f.objectForRange(off, end-off)
+	g, data := f.downloads.cfg.Geometry, f.objectForRange(off, end-off)
 	o = f.record.object(digestsPart, g)
-	wasRead := f.s.cache.IsResident(o, 0)
+	wasRead := f.downloads.cached.cache.IsResident(o, 0)
 	if !wasRead && end == data.Size {
 		return o, 0, true
 	}
-	for i := g.ChunkIndex(end - 1); (f.s.cfg.Peers == nil || !wasRead) && i > g.ChunkIndex(off); i-- {
-		if !f.s.cache.IsResident(data, i) {
+	for i := g.ChunkIndex(end - 1); (f.downloads.cfg.Peers == nil || !wasRead) && i > g.ChunkIndex(off); i-- {
+		if !f.downloads.cached.cache.IsResident(data, i) {
 			return data, g.ChunkOffset(i), true
 		}
 	}
@@ -126,18 +126,18 @@ func (b *pacedBody) wait() {
 	if b.pos < b.allowed {
 		return
 	}
-	s, began := b.file.s, time.Now()
+	d, began := b.file.downloads, time.Now()
 	backoff := pause.Backoff{First: time.Millisecond, Max: paceInterval}
 	for heard := began; b.pos >= b.allowed; {
 		if b.allowed = b.askReader(); b.allowed > 0 {
 			heard = time.Now()
 		}
 		// The fetch also replaces a reader that has lost the upstream service.
-		if b.allowed <= 0 || time.Since(began) > s.stallInterval {
+		if b.allowed <= 0 || time.Since(began) > d.cfg.stallInterval {
 			b.fetchLast()
-			s.images.ifKnown(b.file.record.ID, func(m *imageState) { clear(m.readers) })
+			d.images.ifKnown(b.file.record.ID, func(m *imageState) { clear(m.readers) })
 		}
-		if b.pos >= b.allowed && (backoff.Wait(b.ctx) != nil || time.Since(heard) > s.checkTimeout) {
+		if b.pos >= b.allowed && (backoff.Wait(b.ctx) != nil || time.Since(heard) > d.cfg.checkTimeout) {
 			b.allowed = math.MaxInt64
 		}
 	}
@@ -149,19 +149,19 @@ func (b *pacedBody) askReader() int64 {
 	if allowed := b.askReaderOf(b.file.Key()); allowed > 0 || !b.hasEnd {
 		return allowed
 	}
-	return b.askReaderOf(b.file.record.object(digestsPart, b.file.s.cfg.Geometry).Key)
+	return b.askReaderOf(b.file.record.object(digestsPart, b.file.downloads.cfg.Geometry).Key)
 }
 
 func (b *pacedBody) askReaderOf(key chunk.Key) int64 {
 	ctx, cancel := context.WithTimeout(b.ctx, lookupTimeout)
 	defer cancel()
-	s := b.file.s
+	d := b.file.downloads
 	q := question{Kind: askProgress, Image: b.file.record.ID, Key: key}
-	node, err := s.findReader(ctx, q)
+	node, err := d.readers.findReader(ctx, q)
 	if err != nil {
 		return 0
 	}
-	answer, err := s.askNode(ctx, node, q)
+	answer, err := d.nodes.ask(ctx, node, q)
 	if errors.Is(err, chunk.ErrNotFound) { // a node of an earlier version
 		return math.MaxInt64
 	}
@@ -172,10 +172,10 @@ func (b *pacedBody) askReaderOf(key chunk.Key) int64 {
 }
 
 // progress returns the number of bytes that the copy of a file will probably have in a second; nil without a copy.
-func (s *Service) progress(imageID string, key chunk.Key) (answer []byte) {
-	s.copies.mu.Lock()
-	defer s.copies.mu.Unlock()
-	for _, c := range s.copies.ofImageLocked(imageID) {
+func (cs *Copies) progress(imageID string, key chunk.Key) (answer []byte) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	for _, c := range cs.ofImageLocked(imageID) {
 		c.mu.Lock()
 		if answer == nil && c.err == nil && c.record.hasKey(key) && (c.available > 0 || !c.began.IsZero()) {
 			rate := c.available / max(1, int64(time.Since(c.began).Seconds()))

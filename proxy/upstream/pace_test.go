@@ -30,8 +30,8 @@ func (m *silenceMeter) Write(p []byte) (int, error) {
 // loseCopy leaves only the cache, as a restart does.
 func (n *node) loseCopy() {
 	time.Sleep(100 * time.Millisecond)
-	for _, c := range n.copies.all() {
-		n.removeCopy(c)
+	for _, c := range n.Copies.all() {
+		n.Copies.removeCopy(c)
 	}
 	n.images.update(imageID, func(m *imageState) { m.content = content{} })
 }
@@ -53,7 +53,7 @@ func TestCachedPartCausesNoSilence(t *testing.T) {
 				}
 				_, _, err := reader.file("good")
 				testkit.Must(t, err)
-				f := n.newFile(func() record { r, _, _ := reader.images.record(imageID); return r }())
+				f := n.Downloads.newFile(func() record { r, _, _ := reader.images.record(imageID); return r }())
 				start, err := f.Open(t.Context(), 0, 6<<20)
 				testkit.Must(t, err)
 				_, err = start.WriteTo(&silenceMeter{})
@@ -128,7 +128,7 @@ func TestRangeWithSpaceDoesNotWaitForItsLastByte(t *testing.T) {
 func TestCachedStartIsNotReadAgainWhereRangesWork(t *testing.T) {
 	for _, isWrong := range []bool{false, true} {
 		simulateLine(t, func(t *testing.T, l *line, n *node) {
-			cached := n.cache.NewLevel("cached", n)
+			cached := n.cache.NewLevel("cached", n.Readers)
 			n.cfg.OpenCached = func(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
 				time.Sleep(time.Millisecond) // so that wrong data is found after the start of the download
 				return cached.OpenResident(ctx, o, off, n, func(int) bool { return false })

@@ -11,13 +11,13 @@ import (
 // After the server's machine is gone, an open connection stays silent, like one to a busy server.
 func TestFirstProbeNoticesLostMachine(t *testing.T) {
 	simulateLine(t, func(t *testing.T, l *line, n *node) {
-		testkit.Must(t, n.Check(t.Context()))
+		testkit.Must(t, n.Client.Check(t.Context()))
 		time.Sleep(time.Second)
 		l.setBusy(time.Minute)
 		l.dialError.Store(&os.ErrDeadlineExceeded)
-		n.startProbe()
+		n.Client.startProbe()
 		time.Sleep(probeTimeout - time.Second)
-		if !n.isGone() {
+		if !n.Client.isGone() {
 			t.Error("the probe has waited on the connection of an earlier probe")
 		}
 	})

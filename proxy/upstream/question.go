@@ -48,7 +48,7 @@ type question struct {
 const (
 	askReader        = "reader"          // the id of the node that reads the image
 	askReadState     = "read state"      // a readerState; a second byte says that the node has compared the key
-	askProgress      = "progress"        // see Service.progress
+	askProgress      = "progress"        // see Copies.progress
 	askDownload      = "download"        // an error unless a download has begun within Age; see hanging.go
 	askImageBySHA1   = "image by sha1"   // the id of the image
 	askHeldRecord    = "held record"     // the record of a held image as JSON
@@ -77,11 +77,11 @@ func (s *Service) Answer(ctx context.Context, q []byte) ([]byte, error) {
 func (s *Service) answer(ctx context.Context, q question) ([]byte, error) {
 	switch q.Kind {
 	case askReader:
-		node, err := s.chooseReader(ctx, q)
+		node, err := s.Readers.chooseReader(ctx, q)
 		return []byte(node), err
 	case askReadState:
-		state := s.checkedReadState(ctx, q)
-		if s.isFolderSick() {
+		state := s.Readers.checkedReadState(ctx, q)
+		if s.Readers.folder.isSick() {
 			state = min(state, hasFailed)
 		}
 		answer := []byte{byte(state)}
@@ -90,21 +90,26 @@ func (s *Service) answer(ctx context.Context, q question) ([]byte, error) {
 		}
 		return answer, nil
 	case askProgress:
-		return s.progress(q.Image, q.Key), nil
+		return s.Copies.progress(q.Image, q.Key), nil
 	case askDownload:
 		return nil, s.images.findDownload(q.Image, q.Age)
 	case askImageBySHA1:
-		return s.findImage(q.SHA1)
+		return s.Copies.findImage(q.SHA1)
 	case askCopy:
-		return nil, s.startCopy(q.Image)
+		return nil, s.Copies.startCopy(q.Image)
 	case askUpload:
-		return nil, s.noteUpload(q.Image, q.Upload)
+		return nil, s.Forwarder.noteUpload(q.Image, q.Upload)
 	}
-	c := s.useCompleteCopy(q.Image)
+	return s.Copies.answerFromCopy(ctx, q)
+}
+
+// answerFromCopy answers the questions that need a complete copy.
+func (cs *Copies) answerFromCopy(ctx context.Context, q question) ([]byte, error) {
+	c := cs.useCompleteCopy(q.Image)
 	if c == nil {
 		return nil, chunk.ErrNotFound
 	}
-	defer s.leaveCopy(c)
+	defer cs.leaveCopy(c)
 	switch q.Kind {
 	case askHasCopy:
 		return nil, nil
@@ -113,45 +118,50 @@ func (s *Service) answer(ctx context.Context, q question) ([]byte, error) {
 	case askFormerFile:
 		return c.formerRecord(q.Converted)
 	case askReadOrder:
-		return s.folder.Get(ctx, c.readOrder, nil)
+		return cs.folder.calls.Get(ctx, c.readOrder, nil)
 	case askHold:
-		return nil, s.folder.DoLong(s.ctx, func() error { return s.hold(c, q.Host, q.IsHeld) }, nil)
+		return nil, cs.folder.calls.DoLong(cs.tasks.ctx, func() error { return cs.hold(c, q.Host, q.IsHeld) }, nil)
 	case askEndOfHold:
-		err := s.folder.DoLong(s.ctx, func() error { return c.endHold(q.Host) }, nil)
+		err := cs.folder.calls.DoLong(cs.tasks.ctx, func() error { return c.endHold(q.Host) }, nil)
 		if errors.Is(err, registry.ErrForeignHold) {
 			return []byte(isForeign), nil // errors lose their type on the way to another node
 		}
 		return nil, err
 	case askSaveReadOrder:
-		return nil, s.folder.DoLong(s.ctx, func() error { return c.saveReadOrder(q.Order) }, nil)
+		return nil, cs.folder.calls.DoLong(cs.tasks.ctx, func() error { return c.saveReadOrder(q.Order) }, nil)
 	}
 	return nil, fmt.Errorf("an unknown question %q: %w", q.Kind, chunk.ErrNotFound)
 }
 
-// askNode asks a node, which can be this one.
-func (s *Service) askNode(ctx context.Context, node string, q question) ([]byte, error) {
-	if node == s.cfg.NodeID {
-		return s.answer(ctx, q)
+// nodes sends questions to the nodes of the cluster.
+type nodes struct {
+	cfg        *settings
+	answerHere func(context.Context, question) ([]byte, error) // as Peers.Ask does for another node
+}
+
+// ask asks a node, which can be this one.
+func (n *nodes) ask(ctx context.Context, node string, q question) ([]byte, error) {
+	if node == n.cfg.NodeID {
+		return n.answerHere(ctx, q)
 	}
 	b, err := json.Marshal(q)
 	if err != nil {
 		return nil, err
 	}
-	return s.cfg.Peers.Ask(ctx, node, b)
+	return n.cfg.Peers.Ask(ctx, node, b)
 }
 
-// askNodes asks all nodes and returns the first answer. Only the end of a hold waits for all nodes. If there is no answer,
-// the error is chunk.ErrNotFound, or another one if a node could not answer before the timeout.
-func (s *Service) askNodes(ctx context.Context, timeout time.Duration, q question) (answer []byte, err error) {
+// askAll asks all nodes and returns the first answer. Only the end of a hold waits for all nodes. If there is no
+// answer, the error is chunk.ErrNotFound, or another one if a node could not answer before the timeout.
+func (n *nodes) askAll(ctx context.Context, timeout time.Duration, q question) (answer []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	nodes := []string{s.cfg.NodeID}
-	if s.cfg.Peers != nil {
-		nodes = append(nodes, s.cfg.Peers.Others()...)
+	nodes := []string{n.cfg.NodeID}
+	if n.cfg.Peers != nil {
+		nodes = append(nodes, n.cfg.Peers.Others()...)
 	}
 	got, errs := ask.All(nodes, ask.AtOnce, func(node string) ([]byte, error) {
-		answer, err := s.askNode(ctx, node, q)
-		//mutate:false TestNodeThatHangsDelaysNoLookup
+		answer, err := n.ask(ctx, node, q)
 		if err == nil && q.Kind != askEndOfHold {
 			cancel()
 		}

@@ -26,10 +26,17 @@ const minExtents = 10
 // errNoRanges means that the range must come from a copy of the whole file.
 var errNoRanges = errors.New("the upstream service serves no ranges of the file")
 
-// extentSize is the size in bytes of an extent, and of the largest range that is read without the rest of the file.
-func (s *Service) extentSize() int64 {
-	return s.cfg.Geometry.ChunkSize * int64(s.cfg.Geometry.ChunksPerExtent)
+// fetcher requests files and ranges from the upstream service, with the credentials of a permitted client.
+type fetcher struct {
+	cfg    *settings
+	client *Client
+	images *imageTable
+	cached *CachedData
+	nodes  *nodes
 }
+
+// extentSize is the size in bytes of an extent, and of the largest range that is read without the rest of the file.
+func extentSize(g chunk.Geometry) int64 { return g.ChunkSize * int64(g.ChunksPerExtent) }
 
 // openWithoutCopy returns a part of an object without a copy of the whole file, if that is possible:
 //   - digests that this node remembers,
@@ -37,23 +44,23 @@ func (s *Service) extentSize() int64 {
 //   - short ranges in one extent of a file that no node has read yet.
 //
 // Otherwise it returns no stream and no error.
-func (s *Service) openWithoutCopy(ctx context.Context, part string, o chunk.Object, off, n int64) (chunk.Stream, error) {
-	g := s.cfg.Geometry
+func (cs *Copies) openWithoutCopy(ctx context.Context, part string, o chunk.Object, off, n int64) (chunk.Stream, error) {
+	g := cs.cfg.Geometry
 	var r record
 	var digests []byte
 	direct := false
-	s.images.ifKnown(o.ImageID(), func(m *imageState) {
+	cs.images.ifKnown(o.ImageID(), func(m *imageState) {
 		if m.record.ID != "" && m.record.has(part, o, g, off, n) {
-			r, digests, direct = m.record, m.content.digests, s.mayReadDirectly(m, part, off)
+			r, digests, direct = m.record, m.content.digests, m.mayReadDirectly(g, part, off)
 		}
 	})
 	if part == digestsPart && digests != nil {
 		return &pieceStream{geometry: g, data: io.NopCloser(bytes.NewReader(digests[off : off+n])), pos: off, end: off + n}, nil
 	}
-	if !direct || s.copies.newest(r.slot()).has(off+n) && !s.isFolderSick() {
+	if !direct || cs.newest(r.slot()).has(off+n) && !cs.folder.isSick() {
 		return nil, nil
 	}
-	st, err := s.openRange(ctx, r, off, n, firstByteTimeout) // nothing repeats this request
+	st, err := cs.fetcher.openRange(ctx, r, off, n, firstByteTimeout) // nothing repeats this request
 	if errors.Is(err, errNoRanges) {
 		return nil, nil
 	}
@@ -62,11 +69,11 @@ func (s *Service) openWithoutCopy(ctx context.Context, part string, o chunk.Obje
 
 // mayReadDirectly reports whether a range at off may come from the upstream service without the rest of the file. The first
 // such range of an unchecked file chooses the extent. The caller holds the lock of the image table.
-func (s *Service) mayReadDirectly(m *imageState, part string, off int64) bool {
+func (m *imageState) mayReadDirectly(g chunk.Geometry, part string, off int64) bool {
 	c := &m.content
 	direct := c.digests != nil
-	if part == rangePart && !direct && m.rejected.IsZero() && m.record.Size >= minExtents*s.extentSize() {
-		extent := s.cfg.Geometry.ExtentOf(s.cfg.Geometry.ChunkIndex(off))
+	if part == rangePart && !direct && m.rejected.IsZero() && m.record.Size >= minExtents*extentSize(g) {
+		extent := g.ExtentOf(g.ChunkIndex(off))
 		if c.direct == nil {
 			c.direct, c.directExtent = map[int]chunk.Digest{}, extent
 		}
@@ -86,14 +93,14 @@ func (c *fileCopy) has(n int64) bool {
 }
 
 // openRange requests a range of the file, from the begin of a chunk on, so that the chunk can be checked.
-func (s *Service) openRange(ctx context.Context, r record, off, n int64, maxPause time.Duration) (chunk.Stream, error) {
-	credentials := s.credentialsFor(r.ID)
+func (f *fetcher) openRange(ctx context.Context, r record, off, n int64, maxPause time.Duration) (chunk.Stream, error) {
+	credentials := f.images.credentialsFor(r.ID)
 	if credentials == nil || n == 0 {
 		return nil, errNoRanges
 	}
-	g := s.cfg.Geometry
+	g := f.cfg.Geometry
 	first := g.ChunkOffset(g.ChunkIndex(off))
-	resp, err := s.getFile(ctx, r, credentials, fmt.Sprintf("bytes=%d-%d", first, off+n-1), maxPause)
+	resp, err := f.getFile(ctx, r, credentials, fmt.Sprintf("bytes=%d-%d", first, off+n-1), maxPause)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +108,7 @@ func (s *Service) openRange(ctx context.Context, r record, off, n int64, maxPaus
 	if err == nil && resp.StatusCode == http.StatusPartialContent && got.First == first && got.Last == off+n-1 {
 		st := &pieceStream{
 			geometry: g, data: rangeReader{resp.Body}, pos: first, end: off + n,
-			chunks: newChunkHash(r.Size-first, g.ChunkSize), check: func(index int, d chunk.Digest) error { return s.checkChunk(r, index, d) },
+			chunks: newChunkHash(r.Size-first, g.ChunkSize), check: func(index int, d chunk.Digest) error { return f.checkChunk(r, index, d) },
 		}
 		for st.pos < off {
 			if _, err := st.NextInto(make([]byte, min(pieceSize, off-st.pos))); err != nil {
@@ -114,37 +121,36 @@ func (s *Service) openRange(ctx context.Context, r record, off, n int64, maxPaus
 	resp.Body.Close()
 	switch code := resp.StatusCode; {
 	case code == http.StatusUnauthorized, code == http.StatusForbidden, code == http.StatusNotFound:
-		s.dropCredentials(r.ID, credentials)
+		f.images.dropCredentials(r.ID, credentials)
 		return nil, fmt.Errorf("the upstream service answered %d: %w", code, chunk.ErrUnresolved)
 	case code >= http.StatusInternalServerError:
 		return nil, fmt.Errorf("%w: the upstream service answered %d", chunk.ErrUnavailable, code)
 	}
-	s.images.ifKnown(r.ID, func(m *imageState) { m.noRanges = true })
+	f.images.ifKnown(r.ID, func(m *imageState) { m.noRanges = true })
 	return nil, errNoRanges
 }
 
 // getFile requests the file of an image. The request ends if the first byte needs firstByteTimeout, or if the data then
 // pauses for maxPause.
-func (s *Service) getFile(
+func (f *fetcher) getFile(
 	ctx context.Context, r record, credentials http.Header, byteRange string, maxPause time.Duration,
 ) (*http.Response, error) {
-	//mutate:false TestLongOutageEndsReadsAtOnce
-	if s.isLongAway() {
+	if f.client.isLongAway() {
 		return nil, unreadable(errAway)
 	}
 	header := credentials.Clone()
 	//mutate:replace TestFormerFileIsReadAgain r.Size, => 0,
 	header.Set(image.FileSizeHeader, strconv.FormatInt(r.Size, 10))
 	resp, err := httpread.Watchdog{Limit: firstByteTimeout}.Do(ctx, func(ctx context.Context) (*http.Response, error) {
-		return s.getEarliest(ctx, r.ID, byteRange != "", func(ctx context.Context) (*http.Response, error) {
-			return s.get(ctx, filePath(r.ID), header, byteRange)
+		return f.getEarliest(ctx, r.ID, byteRange != "", func(ctx context.Context) (*http.Response, error) {
+			return f.client.get(ctx, filePath(r.ID), header, byteRange)
 		})
 	})
 	if err != nil {
 		return nil, unreadable(err)
 	}
 	watched := resp.Body.(*httpread.WatchedBody)
-	resp.Body = observedBody{watched, func(n int) { watched.SetLimit(maxPause); s.noteData(n) }}
+	resp.Body = observedBody{watched, func(n int) { watched.SetLimit(maxPause); f.client.noteData(n) }}
 	return resp, nil
 }
 
@@ -161,9 +167,9 @@ func (r rangeReader) Read(p []byte) (int, error) {
 
 // checkChunk compares a chunk with the digests of the correct file. If no node has read the file yet, the digest of
 // the chunk is remembered for checkDirect. A chunk of an earlier file of the image is not checked.
-func (s *Service) checkChunk(r record, index int, d chunk.Digest) error {
+func (f *fetcher) checkChunk(r record, index int, d chunk.Digest) error {
 	var digests []byte
-	s.images.ifKnown(r.ID, func(m *imageState) {
+	f.images.ifKnown(r.ID, func(m *imageState) {
 		//mutate:false TestChunkOfEarlierFileIsIgnored
 		if !m.record.hasFileOf(r) {
 			return
@@ -174,7 +180,7 @@ func (s *Service) checkChunk(r record, index int, d chunk.Digest) error {
 	})
 	//mutate:false TestEvictedDataIsReadAsRanges
 	if digests != nil && !bytes.Equal(d[:], digests[index*len(d):][:len(d)]) {
-		s.reject(r.ID)
+		f.cached.reject(r.ID)
 		return fmt.Errorf("chunk %d differs from an earlier transfer: %w", index, chunk.ErrCorrupt)
 	}
 	return nil
@@ -182,9 +188,9 @@ func (s *Service) checkChunk(r record, index int, d chunk.Digest) error {
 
 // checkDirect compares the chunks that were read directly with the digests of the correct file. Clients already have
 // these chunks. If one is wrong, they must not get the rest of the image.
-func (s *Service) checkDirect(r record, digests []byte) {
+func (f *fetcher) checkDirect(r record, digests []byte) {
 	wrong := false
-	s.images.ifKnown(r.ID, func(m *imageState) {
+	f.images.ifKnown(r.ID, func(m *imageState) {
 		if !m.record.hasFileOf(r) {
 			return
 		}
@@ -194,28 +200,28 @@ func (s *Service) checkDirect(r record, digests []byte) {
 	})
 	//mutate:false TestWrongRangeIsNeverCompleted
 	if wrong {
-		s.reject(r.ID)
+		f.cached.reject(r.ID)
 	}
 }
 
-// openFile opens the file at the first missing byte. If the upstream store refuses ranges, the bytes
+// openFile opens the file at off. If the upstream store refuses ranges, the bytes
 // before it are read again.
-func (s *Service) openFile(ctx context.Context, c *fileCopy) (io.ReadCloser, error) {
-	credentials := s.credentialsFor(c.record.ID)
+func (f *fetcher) openFile(ctx context.Context, r record, off int64) (io.ReadCloser, error) {
+	credentials := f.images.credentialsFor(r.ID)
 	if credentials == nil {
 		return nil, chunk.ErrUnresolved
 	}
 	byteRange, maxPause := "", readTimeout
-	if c.written > 0 { // the store may pause at the same place again
-		byteRange, maxPause = "bytes="+strconv.FormatInt(c.written, 10)+"-", firstByteTimeout
+	if off > 0 { // the store may pause at the same place again
+		byteRange, maxPause = "bytes="+strconv.FormatInt(off, 10)+"-", firstByteTimeout
 	}
 	// A Glimpse may compress the file. It crosses the link only once, so the node does not measure the link first.
 	offer := credentials.Clone()
 	httpread.OfferZstd(offer)
-	resp, err := s.getFile(ctx, c.record, offer, byteRange, maxPause)
+	resp, err := f.getFile(ctx, r, offer, byteRange, maxPause)
 	if err == nil && byteRange != "" && resp.StatusCode == http.StatusBadRequest {
 		resp.Body.Close()
-		resp, err = s.getFile(ctx, c.record, credentials, "", maxPause)
+		resp, err = f.getFile(ctx, r, credentials, "", maxPause)
 	}
 	if err != nil {
 		return nil, err
@@ -225,14 +231,14 @@ func (s *Service) openFile(ctx context.Context, c *fileCopy) (io.ReadCloser, err
 		resp.Body.Close()
 		return nil, fmt.Errorf("the upstream service has sent wrong data: %w", chunk.ErrCorrupt)
 	}
-	skip, length := c.written, c.record.Size
+	skip, length := off, r.Size
 	switch resp.StatusCode {
 	case http.StatusOK:
 	case http.StatusPartialContent:
-		skip, length = 0, c.record.Size-c.written
+		skip, length = 0, r.Size-off
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound:
 		resp.Body.Close()
-		s.dropCredentials(c.record.ID, credentials)
+		f.images.dropCredentials(r.ID, credentials)
 		return nil, fmt.Errorf("the upstream service answered %d: %w", resp.StatusCode, chunk.ErrUnresolved)
 	case http.StatusGone:
 		resp.Body.Close()

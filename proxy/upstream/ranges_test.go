@@ -123,7 +123,7 @@ func TestRangeDoesNotWaitForWholeFile(t *testing.T) {
 		_, err := n.read("good", 0, -1)
 		done <- err
 	}()
-	testkit.WaitUntil(t, "the node reads", func() bool { return n.readState(imageID, "") == reads })
+	testkit.WaitUntil(t, "the node reads", func() bool { return n.Copies.readState(imageID, "") == reads })
 	if got, err := n.read("good", 3<<20, 100); err != nil || got != g.data[3<<20:3<<20+100] {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
@@ -157,15 +157,15 @@ func TestEvictedDataIsReadAsRanges(t *testing.T) {
 	if _, err := n.read("good", 0, -1); err != nil {
 		t.Fatal(err)
 	}
-	if list := n.CachedImages(); len(list) != 1 || list[0].ID != imageID || list[0].Cached != 2<<20 {
+	if list := n.Cached.CachedImages(); len(list) != 1 || list[0].ID != imageID || list[0].Cached != 2<<20 {
 		t.Errorf("cached images: %v", list)
 	}
-	n.RemoveCached("")
-	if list := n.CachedImages(); len(list) != 0 {
+	n.Cached.RemoveCached("")
+	if list := n.Cached.CachedImages(); len(list) != 0 {
 		t.Errorf("cached images after their removal: %v", list)
 	}
-	c := n.copies.newest(imageID)
-	n.removeCopy(c)
+	c := n.Copies.newest(imageID)
+	n.Copies.removeCopy(c)
 	g.sent.Store(0)
 	if got, err := n.read("good", 1<<20, 1<<19); err != nil || got != g.data[1<<20:1<<20+1<<19] {
 		t.Errorf("%d bytes, %v", len(got), err)
@@ -174,11 +174,11 @@ func TestEvictedDataIsReadAsRanges(t *testing.T) {
 		t.Errorf("%d bytes have left the upstream service for half a MiB", sent)
 	}
 	// The remembered digests find wrong data. The client may get it from the next transfer, but not the end of the image.
-	n.RemoveCached("")
+	n.Cached.RemoveCached("")
 	g.damage.Store(true)
 	began := time.Now()
 	_, _ = n.read("good", 1<<20, 1<<19)
-	if !n.newFile(record{ID: imageID}).Rejected().After(began) {
+	if !n.Downloads.newFile(record{ID: imageID}).Rejected().After(began) {
 		t.Error("damaged data was not found")
 	}
 }
@@ -187,13 +187,13 @@ func TestEvictedDataIsReadAsRanges(t *testing.T) {
 func TestChunkOfEarlierFileIsIgnored(t *testing.T) {
 	n := newTestNode(t, newGlance(t, 1), "n1", nil)
 	earlier, now := record{ID: imageID, Size: 10 * geometry.ChunkSize}, record{ID: imageID, Size: geometry.ChunkSize}
-	n.remember(accessKey{image: imageID}, now, time.Now(), time.Now(), client{})
-	n.rememberDigests(now, make([]byte, 32))
-	testkit.Must(t, n.checkChunk(earlier, 9, chunk.Digest{1}))
-	if !n.newFile(record{ID: imageID}).Rejected().IsZero() {
+	n.Downloads.permissions.remember(accessKey{image: imageID}, now, time.Now(), time.Now(), sender{})
+	n.images.rememberDigests(now, make([]byte, 32))
+	testkit.Must(t, n.Copies.fetcher.checkChunk(earlier, 9, chunk.Digest{1}))
+	if !n.Downloads.newFile(record{ID: imageID}).Rejected().IsZero() {
 		t.Error("the data of the new image was dropped")
 	}
-	n.remember(accessKey{image: imageID}, earlier, time.Now(), time.Now(), client{})
+	n.Downloads.permissions.remember(accessKey{image: imageID}, earlier, time.Now(), time.Now(), sender{})
 	if n.hasDigests(imageID) {
 		t.Error("the digests belong to another file")
 	}
@@ -204,7 +204,7 @@ func TestRememberedDigestsHaveLimit(t *testing.T) {
 	for i, size := range []int{maxDigestBytes / 2, maxDigestBytes / 2, 1} {
 		r := record{ID: strconv.Itoa(i)}
 		n.images.update(r.ID, func(m *imageState) { m.record = r })
-		n.rememberDigests(r, make([]byte, size))
+		n.images.rememberDigests(r, make([]byte, size))
 	}
 	if n.hasDigests("0") || !n.hasDigests("1") || !n.hasDigests("2") {
 		t.Error("the node does not remember exactly the last two images")
@@ -220,7 +220,7 @@ func (n *node) hasDigests(id string) (ok bool) {
 // data.
 func (n *node) waitForIdleCopy() (c *fileCopy) {
 	testkit.WaitUntil(n.t, "nobody uses the copy", func() bool {
-		c = n.copies.newest(imageID)
+		c = n.Copies.newest(imageID)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return c.users == 0
@@ -237,7 +237,7 @@ func TestCopyStaysWhileDiskHasSpace(t *testing.T) {
 		since time.Duration
 		stays bool
 	}{"space": {50, 0, true}, "no space": {5, 0, false}, "old": {50, 2 * maxIdle, false}} {
-		n.RemoveCached("")
+		n.Cached.RemoveCached("")
 		if _, err := n.read("good", 0, -1); err != nil {
 			t.Fatal(err)
 		}
@@ -245,8 +245,8 @@ func TestCopyStaysWhileDiskHasSpace(t *testing.T) {
 		f.mu.Lock()
 		f.idleSince = time.Now().Add(-c.since)
 		f.mu.Unlock()
-		n.checkIdleCopy(f, c.free, 100)
-		stays := n.copies.newest(imageID) != nil
+		n.Copies.checkIdleCopy(f, c.free, 100)
+		stays := n.Copies.newest(imageID) != nil
 		if stays != c.stays {
 			t.Errorf("%s: the copy stays: %v", name, stays)
 		}
@@ -264,7 +264,7 @@ func TestCopyLeavesFreeSpace(t *testing.T) {
 	testkit.Must(t, err)
 	defer file.Close()
 	hasCopy := func() bool {
-		return n.copies.newest(imageID) != nil
+		return n.Copies.newest(imageID) != nil
 	}
 	released := 0
 	n.cfg.ReleaseSpace = func(_ context.Context, bytes int64) {
@@ -272,9 +272,9 @@ func TestCopyLeavesFreeSpace(t *testing.T) {
 			t.Errorf("%d bytes are missing; the copy that a slow client may need exists: %v", bytes, hasCopy())
 		}
 	}
-	_, total := n.freeSpace(t.Context())
+	_, total := n.Copies.folder.freeSpace(t.Context())
 	for _, size := range []int64{1 << 60, total} {
-		if err := n.reserveSpace(t.Context(), file, size); !errors.Is(err, unix.ENOSPC) || hasCopy() != (size > total) {
+		if err := n.Copies.reserveSpace(t.Context(), file, size); !errors.Is(err, unix.ENOSPC) || hasCopy() != (size > total) {
 			t.Errorf("%d bytes: %v; the copy that nobody reads exists: %v", size, err, hasCopy())
 		}
 	}
@@ -291,7 +291,7 @@ func TestAnotherNodeReadsIfDiskIsFull(t *testing.T) {
 			t.Fatal(ok, err)
 		}
 	}
-	reader, err := nodes[0].chooseReader(t.Context(), question{Image: imageID})
+	reader, err := nodes[0].Readers.chooseReader(t.Context(), question{Image: imageID})
 	testkit.Must(t, err)
 	for _, n := range nodes {
 		if n.id == reader {

@@ -37,8 +37,12 @@ type Response struct {
 	image  string    // id of the image in a record; "" for other documents
 }
 
-// responseTable has the shared responses.
-type responseTable struct {
+// Responses has the responses that clients with the same identity share.
+type Responses struct {
+	cfg    *settings
+	client *Client
+	images *imageTable
+
 	mu        sync.Mutex
 	byRequest *simplelru.LRU[string, *Response]
 }
@@ -56,7 +60,7 @@ var (
 // Read returns the response to a GET request for the record of an active image, a schema or the API versions. Clients
 // with the same identity share it for Config.MaxStaleness: many guests may boot at the same time. During an outage,
 // the last response counts for Config.OutageGrace more. Without ok, the request must be forwarded.
-func (s *Service) Read(ctx context.Context, q Request, caller identity.Identity) (r *Response, ok bool, err error) {
+func (rs *Responses) Read(ctx context.Context, q Request, caller identity.Identity) (r *Response, ok bool, err error) {
 	path, headers := sharedPath.FindStringSubmatch(q.Target), q.Header
 	if path == nil || isConditional(q.Header) {
 		return nil, false, nil
@@ -66,7 +70,7 @@ func (s *Service) Read(ctx context.Context, q Request, caller identity.Identity)
 		caller, q.Header = identity.Identity{Anonymous: true}, http.Header{"Via": headers["Via"]}
 		names = append(names, "Forwarded", "X-Forwarded-Host", "X-Forwarded-Port", "X-Forwarded-Prefix", "X-Forwarded-Proto")
 	}
-	c, ok := newClient(q.Header, caller)
+	c, ok := newSender(q.Header, caller)
 	if !ok {
 		return nil, false, nil
 	}
@@ -81,25 +85,25 @@ func (s *Service) Read(ctx context.Context, q Request, caller identity.Identity)
 	sum := sha256.Sum256(fmt.Appendf(nil, "%x %q %s", c.identity, accepted, q.Target))
 	key, imageID := string(sum[:]), path[1]
 	find := func() (*Response, bool) {
-		s.responses.mu.Lock()
-		defer s.responses.mu.Unlock()
-		return s.responses.byRequest.Get(key)
+		rs.mu.Lock()
+		defer rs.mu.Unlock()
+		return rs.byRequest.Get(key)
 	}
 	saved, known := find()
-	//mutate:replace cmd/glimpse/node.TestNodeInFrontAsksAsOftenAsConfigured < s.cfg.MaxStaleness { => >= 0 {
-	if known && time.Since(saved.at) < s.cfg.MaxStaleness {
+	//mutate:replace cmd/glimpse/node.TestNodeInFrontAsksAsOftenAsConfigured < rs.cfg.MaxStaleness { => >= 0 {
+	if known && time.Since(saved.at) < rs.cfg.MaxStaleness {
 		return saved, true, nil
 	}
-	//mutate:replace cmd/glimpse/node.TestNodeInFrontAsksAsOftenAsConfigured s.cfg.OutageGrace => time.Hour
-	inGrace := func() bool { return known && time.Since(saved.at) < s.cfg.MaxStaleness+s.cfg.OutageGrace }
+	//mutate:replace cmd/glimpse/node.TestNodeInFrontAsksAsOftenAsConfigured rs.cfg.OutageGrace => time.Hour
+	inGrace := func() bool { return known && time.Since(saved.at) < rs.cfg.MaxStaleness+rs.cfg.OutageGrace }
 	// A request after a change does not wait for a response from before it.
-	changed := s.lastChangeOf(imageID)
+	changed := rs.lastChangeOf(imageID)
 	name := fmt.Sprintf("response %x %d", key, changed.UnixNano())
-	r, shared, err := s.awaitShared(ctx, name, inGrace, func(ctx context.Context) (*Response, error) {
-		if newer, ok := find(); ok && newer != saved && time.Since(newer.at) < s.cfg.MaxStaleness {
+	r, shared, err := rs.client.awaitShared(ctx, name, inGrace, func(ctx context.Context) (*Response, error) {
+		if newer, ok := find(); ok && newer != saved && time.Since(newer.at) < rs.cfg.MaxStaleness {
 			return newer, nil // the request of another client has just ended
 		}
-		return s.readShared(ctx, q, key, imageID, changed)
+		return rs.readShared(ctx, q, key, imageID, changed)
 	})
 	if ctx.Err() != nil {
 		return nil, false, context.Cause(ctx)
@@ -135,11 +139,11 @@ func isSuccess(code int) bool { return code == http.StatusOK || code == http.Sta
 
 // readShared sends the request. It saves the response, but not for inactive images, or if the image has changed again.
 // errNotWorking has a response too.
-func (s *Service) readShared(ctx context.Context, q Request, key, imageID string, changed time.Time) (*Response, error) {
+func (rs *Responses) readShared(ctx context.Context, q Request, key, imageID string, changed time.Time) (*Response, error) {
 	r := &Response{at: time.Now(), image: imageID}
-	resp, err := s.get(ctx, q.Target, q.Header, "")
+	resp, err := rs.client.get(ctx, q.Target, q.Header, "")
 	if err != nil {
-		s.startProbe()
+		rs.client.startProbe()
 		return nil, err
 	}
 	defer resp.Body.Close()
@@ -158,29 +162,29 @@ func (s *Service) readShared(ctx context.Context, q Request, key, imageID string
 	if err := checkStatus(r.Code, http.StatusOK); errors.Is(err, errNotWorking) {
 		return r, err
 	}
-	s.responses.mu.Lock()
-	defer s.responses.mu.Unlock()
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
 	switch {
 	case !isSuccess(r.Code) || imageID != "" && !isActive.Match(r.Body):
 		//mutate:delete TestRecordsAreSharedUntilTheyChange
-		s.responses.byRequest.Remove(key) // it must not come back during an outage
-	//mutate:replace TestResponseFromBeforeChangeIsNotShared s.lastChangeOf(imageID).Equal(changed) => true
-	case s.lastChangeOf(imageID).Equal(changed):
-		s.responses.byRequest.Add(key, r)
+		rs.byRequest.Remove(key) // it must not come back during an outage
+	//mutate:replace TestResponseFromBeforeChangeIsNotShared rs.lastChangeOf(imageID).Equal(changed) => true
+	case rs.lastChangeOf(imageID).Equal(changed):
+		rs.byRequest.Add(key, r)
 	}
 	return r, nil
 }
 
 // lastChangeOf is imageTable.changed for the image in a response, if it has one.
-func (s *Service) lastChangeOf(imageID string) time.Time {
+func (rs *Responses) lastChangeOf(imageID string) time.Time {
 	if imageID == "" {
 		return time.Time{}
 	}
-	return s.images.changed(imageID)
+	return rs.images.changed(imageID)
 }
 
 // noteChange ends the permissions for a changed image on this node, and the shared responses.
-func (s *Service) noteChange(target string) {
+func (rs *Responses) noteChange(target string) {
 	path, _, _ := strings.Cut(target, "?")
 	if decoded, err := url.PathUnescape(path); err == nil {
 		path = decoded
@@ -189,13 +193,13 @@ func (s *Service) noteChange(target string) {
 	if id == nil {
 		return
 	}
-	s.responses.mu.Lock()
-	defer s.responses.mu.Unlock()
-	s.images.noteChange(id[1])
-	for _, key := range s.responses.byRequest.Keys() {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.images.noteChange(id[1])
+	for _, key := range rs.byRequest.Keys() {
 		//mutate:replace TestRecordsAreSharedUntilTheyChange strings.EqualFold(r.image, id[1]) => r == nil
-		if r, _ := s.responses.byRequest.Peek(key); strings.EqualFold(r.image, id[1]) {
-			s.responses.byRequest.Remove(key)
+		if r, _ := rs.byRequest.Peek(key); strings.EqualFold(r.image, id[1]) {
+			rs.byRequest.Remove(key)
 		}
 	}
 }

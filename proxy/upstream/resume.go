@@ -9,26 +9,26 @@ import (
 // resume begins a copy with the start of the file from this node's cache, if the upstream service can send the rest as
 // a range. The hash of the whole file then checks both parts. After an error, the copy continues as after a broken
 // connection.
-func (s *Service) resume(ctx context.Context, c *fileCopy, whole fileHash, chunks *chunkHash) {
-	g, data := s.cfg.Geometry, c.record.object(dataPart, s.cfg.Geometry)
+func (cs *Copies) resume(ctx context.Context, c *fileCopy, whole fileHash, chunks *chunkHash) {
+	g, data := cs.cfg.Geometry, c.record.object(dataPart, cs.cfg.Geometry)
 	isPossible, count := false, 0
-	s.images.ifKnown(c.record.ID, func(m *imageState) { isPossible = !m.noRanges && m.content.direct == nil })
-	if !isPossible || whole.Hash == nil || s.cfg.OpenCached == nil {
+	cs.images.ifKnown(c.record.ID, func(m *imageState) { isPossible = !m.noRanges && m.content.direct == nil })
+	if !isPossible || whole.Hash == nil || cs.cfg.OpenCached == nil {
 		return
 	}
-	for count < g.ChunkCount(data.Size)-1 && s.cache.IsResident(data, count) {
+	for count < g.ChunkCount(data.Size)-1 && cs.cached.cache.IsResident(data, count) {
 		count++
 	}
 	if count == 0 {
 		return
 	}
 	cached := g.ChunkOffset(count)
-	rest, err := s.openRange(ctx, c.record, cached, data.Size-cached, readTimeout)
+	rest, err := cs.fetcher.openRange(ctx, c.record, cached, data.Size-cached, readTimeout)
 	if err != nil {
 		return
 	}
 	defer rest.Close()
-	start, err := s.cfg.OpenCached(ctx, data, 0, cached)
+	start, err := cs.cfg.OpenCached(ctx, data, 0, cached)
 	if err != nil {
 		return
 	}
@@ -39,7 +39,7 @@ func (s *Service) resume(ctx context.Context, c *fileCopy, whole fileHash, chunk
 			if p.Data == nil { // zeros
 				p.Data = make([]byte, p.Len)
 			}
-			if s.appendToCopy(ctx, c, p.Data, whole, chunks) != nil {
+			if cs.appendToCopy(ctx, c, p.Data, whole, chunks) != nil {
 				return
 			}
 		}

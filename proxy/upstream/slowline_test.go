@@ -33,11 +33,11 @@ func TestTransferContinuesOnSlowLine(t *testing.T) {
 		s, err := New(Config{URL: g.URL, Transport: transport, MaxStaleness: time.Minute, Geometry: geometry, Folder: t.TempDir()})
 		testkit.Must(t, err)
 		defer s.Close()
-		f, ok, err := s.File(t.Context(), Download{ImageID: imageID, Caller: identity.Identity{UserID: "good"}, Header: http.Header{"X-Auth-Token": {"good"}}})
+		f, ok, err := s.Downloads.File(t.Context(), Download{ImageID: imageID, Caller: identity.Identity{UserID: "good"}, Header: http.Header{"X-Auth-Token": {"good"}}})
 		if !ok || err != nil {
 			t.Fatal(ok, err)
 		}
-		st, err := s.OpenCopy(t.Context(), f.record.object(dataPart, geometry), 0, 1<<20)
+		st, err := s.Copies.OpenCopy(t.Context(), f.record.object(dataPart, geometry), 0, 1<<20)
 		testkit.Must(t, err)
 		defer st.Close()
 		var got []byte

@@ -21,12 +21,23 @@ const (
 	electionTimeout = 3 * time.Second
 )
 
+// Readers finds the node that reads the file of an image, and reads from that node. It is the source of the cache.
+type Readers struct {
+	cfg    *settings
+	tasks  *tasks
+	client *Client
+	images *imageTable
+	copies *Copies
+	folder *folder
+	nodes  *nodes
+}
+
 // OpenRange implements chunk.Source. If the reader of the image fails, the stream continues from another one.
-func (s *Service) OpenRange(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
+func (rs *Readers) OpenRange(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
 	if n < 0 {
 		n = o.Size - off
 	}
-	r := &readerStream{s: s, object: o, pos: off, end: off + n}
+	r := &readerStream{readers: rs, object: o, pos: off, end: off + n}
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	if err := r.open(""); err != nil {
 		r.cancel()
@@ -37,7 +48,7 @@ func (s *Service) OpenRange(ctx context.Context, o chunk.Object, off, n int64) (
 
 // readerStream reads from the reader of an image.
 type readerStream struct {
-	s           *Service
+	readers     *Readers
 	ctx         context.Context
 	cancel      context.CancelFunc
 	object      chunk.Object
@@ -56,11 +67,11 @@ type readerStream struct {
 // open chooses a reader and opens the rest of the range there. failed is a node that can't read it, or "".
 func (r *readerStream) open(failed string) error {
 	for {
-		node, err := r.s.findReader(r.ctx, question{Image: r.object.ImageID(), Key: r.object.Key, Failed: failed})
+		node, err := r.readers.findReader(r.ctx, question{Image: r.object.ImageID(), Key: r.object.Key, Failed: failed})
 		if err != nil {
 			return cmp.Or(r.ownErr, notReadable(err))
 		}
-		if node == r.s.cfg.NodeID && r.ownErr != nil {
+		if node == r.readers.cfg.NodeID && r.ownErr != nil {
 			return r.ownErr
 		}
 		st, err := r.openAt(node)
@@ -79,10 +90,10 @@ func (r *readerStream) openAt(node string) (st chunk.Stream, err error) {
 	ctx, r.leaveReader = context.WithCancel(r.ctx)
 	r.node, r.isReplaced = node, false
 	err = r.await(func() (err error) {
-		if node == r.s.cfg.NodeID {
-			st, err = r.s.OpenCopy(ctx, r.object, r.pos, r.end-r.pos)
+		if node == r.readers.cfg.NodeID {
+			st, err = r.readers.copies.OpenCopy(ctx, r.object, r.pos, r.end-r.pos)
 		} else {
-			st, err = r.s.cfg.Peers.OpenCopy(ctx, node, r.object, r.pos, r.end-r.pos)
+			st, err = r.readers.cfg.Peers.OpenCopy(ctx, node, r.object, r.pos, r.end-r.pos)
 		}
 		return err
 	})
@@ -107,10 +118,10 @@ func (r *readerStream) replace(st chunk.Stream) error {
 func (r *readerStream) mayRetry(node string, err error) bool {
 	r.tries++
 	isUnresolved, isUnavailable := errors.Is(err, chunk.ErrUnresolved), errors.Is(err, chunk.ErrUnavailable)
-	if node == r.s.cfg.NodeID && isUnavailable && !isUnresolved && !errors.Is(err, errNoCopy) {
+	if node == r.readers.cfg.NodeID && isUnavailable && !isUnresolved && !errors.Is(err, errNoCopy) {
 		r.ownErr = err
 	}
-	return (r.s.cfg.Peers != nil || errors.Is(err, errCopyHangs)) && r.ctx.Err() == nil && r.tries < maxReaders && (isUnresolved || isUnavailable)
+	return (r.readers.cfg.Peers != nil || errors.Is(err, errCopyHangs)) && r.ctx.Err() == nil && r.tries < maxReaders && (isUnresolved || isUnavailable)
 }
 
 // notReadable hides chunk.ErrUnresolved: all nodes that could read the file were asked.
@@ -158,41 +169,41 @@ func (r *readerStream) Close() error {
 	return r.current.Close()
 }
 
-// readers has the nodes that read an image, by question.Key.
-type readers map[chunk.Key]string
+// readerIDs has the nodes that read an image, by question.Key.
+type readerIDs map[chunk.Key]string
 
 // maxReaderKeys limits the keys of an image. Each file has up to five, and an image gets another file only rarely.
 const maxReaderKeys = 16
 
-func (r *readers) set(key chunk.Key, node string) {
+func (r *readerIDs) set(key chunk.Key, node string) {
 	if *r == nil || len(*r) == maxReaderKeys {
-		*r = readers{}
+		*r = readerIDs{}
 	}
 	(*r)[key] = node
 }
 
 // findReader returns the node that reads the file that q names.
-func (s *Service) findReader(ctx context.Context, q question) (string, error) {
-	if s.cfg.Peers == nil {
-		return s.cfg.NodeID, nil
+func (rs *Readers) findReader(ctx context.Context, q question) (string, error) {
+	if rs.cfg.Peers == nil {
+		return rs.cfg.NodeID, nil
 	}
 	var node string
-	s.images.ifKnown(q.Image, func(m *imageState) { node = m.readers[q.Key] })
+	rs.images.ifKnown(q.Image, func(m *imageState) { node = m.readers[q.Key] })
 	if node != "" && node != q.Failed {
 		return node, nil
 	}
 	q.Kind = askReader
 	err := fmt.Errorf("the cluster has no node that reads images: %w", chunk.ErrUnavailable)
 	var unanswered error // lets the reader of a range ask another owner, whose links may work
-	coordinators := s.cfg.Peers.Coordinators(q.Image)
-	for i, coordinator := range slices.Concat(coordinators, []string{s.cfg.NodeID}) {
+	coordinators := rs.cfg.Peers.Coordinators(q.Image)
+	for i, coordinator := range slices.Concat(coordinators, []string{rs.cfg.NodeID}) {
 		if i == len(coordinators) && (unanswered == nil || slices.Contains(coordinators, coordinator)) {
 			break // this node only replaces coordinators that it can't reach
 		}
 		var answer []byte
-		answer, err = s.askNode(ctx, coordinator, q)
+		answer, err = rs.nodes.ask(ctx, coordinator, q)
 		if node = string(answer); err == nil {
-			s.images.update(q.Image, func(m *imageState) { m.readers.set(q.Key, node) })
+			rs.images.update(q.Image, func(m *imageState) { m.readers.set(q.Key, node) })
 			return node, nil
 		}
 		if errors.Is(err, chunk.ErrUnavailable) {
@@ -200,7 +211,6 @@ func (s *Service) findReader(ctx context.Context, q question) (string, error) {
 		}
 		// After chunk.ErrNotFound, the next coordinator may know a reader: this one may have another version or a
 		// database.
-		//mutate:replace TestCoordinatorWithDatabaseIsSkipped ctx.Err() != nil => true
 		if ctx.Err() != nil {
 			break
 		}
@@ -211,27 +221,28 @@ func (s *Service) findReader(ctx context.Context, q question) (string, error) {
 // chooseReader is called on the coordinator of an image. It returns the node that reads the file, and
 // chooses one if there is none, or if that node has failed. So each file is read once for the whole
 // cluster. The error is chunk.ErrNotFound if no node has valid credentials for the image.
-func (s *Service) chooseReader(ctx context.Context, q question) (string, error) {
+func (rs *Readers) chooseReader(ctx context.Context, q question) (string, error) {
 	name := fmt.Sprintf("reader %s %s %s %t", q.Image, q.Key, q.Failed, q.IsStalled)
-	node, _, err := s.runShared(ctx, name, electionTimeout, func(ctx context.Context) (string, error) { return s.electReader(ctx, q) })
+	node, _, err := rs.tasks.runShared(ctx, name, electionTimeout, func(ctx context.Context) (string, error) {
+		return rs.electReader(ctx, q)
+	})
 	return node, err
 }
 
-func (s *Service) electReader(ctx context.Context, q question) (string, error) {
-	others := s.cfg.Peers.Others()
+func (rs *Readers) electReader(ctx context.Context, q question) (string, error) {
+	others := rs.cfg.Peers.Others()
 	var node string
-	s.images.ifKnown(q.Image, func(m *imageState) { node = m.elected[q.Key] })
-	//mutate:false TestReaderStaysWhileOthersCanRead
-	if node != "" && node != q.Failed && (node == s.cfg.NodeID || slices.Contains(others, node)) {
+	rs.images.ifKnown(q.Image, func(m *imageState) { node = m.elected[q.Key] })
+	if node != "" && node != q.Failed && (node == rs.cfg.NodeID || slices.Contains(others, node)) {
 		return node, nil
 	}
-	nodes := append(others, s.cfg.NodeID)
+	nodes := append(others, rs.cfg.NodeID)
 	slices.Sort(nodes)
 	states, errs := make([]readerState, len(nodes)), make([]error, len(nodes))
 	var asked sync.WaitGroup
 	for i, node := range nodes {
 		asked.Go(func() {
-			answer, err := s.askNode(ctx, node, question{Kind: askReadState, Image: q.Image, Key: q.Key, IsStalled: q.IsStalled})
+			answer, err := rs.nodes.ask(ctx, node, question{Kind: askReadState, Image: q.Image, Key: q.Key, IsStalled: q.IsStalled})
 			if errs[i] = err; err == nil && len(answer) > 0 {
 				states[i] = readerState(answer[0])
 			}
@@ -257,6 +268,6 @@ func (s *Service) electReader(ctx context.Context, q question) (string, error) {
 		// A node that has not answered may have one.
 		return "", errors.Join(fmt.Errorf("no node has a valid token for the image: %w", chunk.ErrNotFound), cmp.Or(errs...))
 	}
-	s.images.update(q.Image, func(m *imageState) { m.elected.set(q.Key, nodes[best]) })
+	rs.images.update(q.Image, func(m *imageState) { m.elected.set(q.Key, nodes[best]) })
 	return nodes[best], nil
 }

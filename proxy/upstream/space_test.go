@@ -17,14 +17,14 @@ func TestCopiesLeaveConfiguredShareFree(t *testing.T) {
 	}
 	f, _, err := n.file("good")
 	testkit.Must(t, err)
-	if reason := n.reasonToForward(&f); reason != history.NoSpace {
+	if reason := n.Copies.reasonToForward(&f); reason != history.NoSpace {
 		t.Errorf("the reason is %s", reason)
 	}
 
 	n.cfg.MinFree = func() float64 { return 0.3 }
 	for free, goes := range map[int64]bool{29: true, 30: false} {
 		c := &fileCopy{cancel: func() {}, idleSince: time.Now(), idle: time.NewTimer(time.Hour)}
-		if n.checkIdleCopy(c, free, 100); c.removed != goes {
+		if n.Copies.checkIdleCopy(c, free, 100); c.removed != goes {
 			t.Errorf("with %d%% free, an idle copy is removed: %v", free, c.removed)
 		}
 	}

@@ -17,7 +17,7 @@ func twoWays(t *testing.T) (reader, other *node, readersWay, othersWay *glance) 
 	join := func(id string) (*node, *glance) {
 		way := newGlance(t, 1<<20)
 		n := newTestNode(t, way, id, testPeers{id, nodes})
-		n.stallInterval = 10 * time.Millisecond
+		n.cfg.stallInterval = 10 * time.Millisecond
 		nodes.Store(id, n)
 		_, _, err := n.file("good")
 		testkit.Must(t, err)
@@ -26,7 +26,7 @@ func twoWays(t *testing.T) (reader, other *node, readersWay, othersWay *glance) 
 	reader, readersWay = join("n1")
 	var r record
 	reader.images.ifKnown(imageID, func(m *imageState) { r = m.record })
-	_, err := reader.findReader(t.Context(), question{Image: imageID, Key: r.object(dataPart, geometry).Key})
+	_, err := reader.Readers.findReader(t.Context(), question{Image: imageID, Key: r.object(dataPart, geometry).Key})
 	testkit.Must(t, err)
 	other, othersWay = join("n2")
 	return reader, other, readersWay, othersWay
@@ -78,7 +78,7 @@ func TestNodeWithoutLinksReadsItselfOrBlamesItsLinks(t *testing.T) {
 	g := newGlance(t, 1<<20)
 	for _, id := range []string{"n2", "n3"} { // a coordinator, and another node
 		n := newTestNode(t, g, id, cutPeers{})
-		if _, err := n.findReader(t.Context(), question{Image: imageID}); !errors.Is(err, chunk.ErrUnavailable) {
+		if _, err := n.Readers.findReader(t.Context(), question{Image: imageID}); !errors.Is(err, chunk.ErrUnavailable) {
 			t.Errorf("%s without a token: %v", id, err)
 		}
 		if got, err := n.read("good", 0, -1); err != nil || got != g.data {
@@ -90,12 +90,12 @@ func TestNodeWithoutLinksReadsItselfOrBlamesItsLinks(t *testing.T) {
 func TestLongOutageEndsReadsAtOnce(t *testing.T) {
 	n, _, way, _ := twoWays(t)
 	way.hanging.Store(true)
-	n.Service.mu.Lock()
-	n.unavailable = time.Now().Add(-readTimeout)
-	n.Service.mu.Unlock()
+	n.Client.mu.Lock()
+	n.Client.unavailable = time.Now().Add(-readTimeout)
+	n.Client.mu.Unlock()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	_, err := n.getFile(ctx, record{ID: imageID}, n.credentialsFor(imageID), "", readTimeout)
+	_, err := n.Copies.fetcher.getFile(ctx, record{ID: imageID}, n.images.credentialsFor(imageID), "", readTimeout)
 	if err == nil || err.Error() != unreadable(errAway).Error() {
 		t.Errorf("got %v", err)
 	}

@@ -29,25 +29,14 @@ type forwarded struct {
 	Size    int64  `json:"size"`    // -1: unknown
 }
 
-// CheckOutage returns an error if the upstream service was gone before, and still is. A busy service is not gone.
-func (s *Service) CheckOutage(ctx context.Context) error {
-	if !s.isGone() {
-		return nil
-	}
-	if err := s.Check(ctx); err != nil && !s.IsSilent() {
-		return unavailable(err)
-	}
-	return nil
-}
-
 // BeginUpload returns Conflict if the upload may have only the rest of an image, which a Glance does not notice; see
 // registry.UploadRequest. All nodes remember it before its first byte is forwarded, because this node can fail.
-func (s *Service) BeginUpload(ctx context.Context, imageID string, q registry.UploadRequest) error {
+func (f *Forwarder) BeginUpload(ctx context.Context, imageID string, q registry.UploadRequest) error {
 	if q.ID == "" {
 		return nil
 	}
 	sum := sha256.Sum256([]byte(q.ID))
-	_, err := s.askNodes(ctx, lookupTimeout, question{Kind: askUpload, Image: strings.ToLower(imageID), Upload: &forwarded{hex.EncodeToString(sum[:]), q.Size}})
+	_, err := f.nodes.askAll(ctx, lookupTimeout, question{Kind: askUpload, Image: strings.ToLower(imageID), Upload: &forwarded{hex.EncodeToString(sum[:]), q.Size}})
 	if err == nil {
 		return registry.ErrPartialUpload
 	}
@@ -55,18 +44,18 @@ func (s *Service) BeginUpload(ctx context.Context, imageID string, q registry.Up
 }
 
 // noteUpload remembers an upload. The error is chunk.ErrNotFound unless it may continue an earlier one.
-func (s *Service) noteUpload(imageID string, u *forwarded) error {
+func (f *Forwarder) noteUpload(imageID string, u *forwarded) error {
 	if u == nil {
 		return errors.New("the question has no upload")
 	}
-	s.uploads.mu.Lock()
-	defer s.uploads.mu.Unlock()
+	f.uploads.mu.Lock()
+	defer f.uploads.mu.Unlock()
 	key := imageID + " " + u.Request
-	size, known := s.uploads.sizes.Get(key)
+	size, known := f.uploads.sizes.Get(key)
 	//mutate:replace TestInterruptedUploadIsNotContinued known && => known && false &&
 	if known && (u.Size < 0 || u.Size != size) {
 		return nil
 	}
-	s.uploads.sizes.Add(key, u.Size)
+	f.uploads.sizes.Add(key, u.Size)
 	return chunk.ErrNotFound
 }

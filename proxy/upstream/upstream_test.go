@@ -74,7 +74,7 @@ func TestDownloadNeedsPermissionOfUpstream(t *testing.T) {
 		t.Errorf("a user without permission: %v %v", ok, err)
 	}
 	// A change through this node counts at once.
-	resp, err := n.Forward(t.Context(), Request{Method: "POST", Target: "/v2/images/" + imageID + "/actions/deactivate", Header: http.Header{"X-Auth-Token": {"good"}}})
+	resp, err := n.Forwarder.Forward(t.Context(), Request{Method: "POST", Target: "/v2/images/" + imageID + "/actions/deactivate", Header: http.Header{"X-Auth-Token": {"good"}}})
 	testkit.Must(t, err)
 	resp.Body.Close()
 	deactivated, active := "deactivated", "active"
@@ -158,7 +158,7 @@ func TestRefusedRestDropsStartOfFile(t *testing.T) {
 	}
 	n.forgetFailure()
 	g.damage.Store(false) // another copy
-	if n.newFile(record{ID: imageID}).Rejected().IsZero() {
+	if n.Downloads.newFile(record{ID: imageID}).Rejected().IsZero() {
 		t.Error("clients with wrong bytes may continue")
 	}
 	if got, err := n.read("good", 0, -1); err != nil || got != g.data {
@@ -169,7 +169,7 @@ func TestRefusedRestDropsStartOfFile(t *testing.T) {
 // forgetFailure lets the node read a wrong file again at once. A client can get its error before all nodes have dropped
 // the data, and the copy fails only after that.
 func (n *node) forgetFailure() {
-	c := n.copies.newest(imageID)
+	c := n.Copies.newest(imageID)
 	if c == nil {
 		return
 	}
@@ -254,7 +254,7 @@ func TestAnotherNodeReadsAfterReaderFails(t *testing.T) {
 			t.Fatal(ok, err)
 		}
 	}
-	reader, err := nodes[0].chooseReader(t.Context(), question{Image: imageID})
+	reader, err := nodes[0].Readers.chooseReader(t.Context(), question{Image: imageID})
 	testkit.Must(t, err)
 	var clients sync.WaitGroup
 	for _, n := range nodes {
@@ -297,9 +297,9 @@ func TestCredentialsAreForgotten(t *testing.T) {
 	g := newGlance(t, 1<<20)
 	n := newTestNode(t, g, "n1", nil)
 	r := record{ID: imageID, Size: 1 << 20}
-	n.remember(accessKey{image: imageID}, r, time.Now(), time.Now(), client{credentials: http.Header{"X-Auth-Token": {"good"}}, expires: time.Now().Add(50 * time.Millisecond)})
-	testkit.WaitUntil(t, "the node can't read", func() bool { return n.readState(imageID, "") == cantRead })
-	if _, err := n.OpenCopy(t.Context(), r.object(dataPart, geometry), 0, 1); !errors.Is(err, chunk.ErrUnresolved) {
+	n.Downloads.permissions.remember(accessKey{image: imageID}, r, time.Now(), time.Now(), sender{credentials: http.Header{"X-Auth-Token": {"good"}}, expires: time.Now().Add(50 * time.Millisecond)})
+	testkit.WaitUntil(t, "the node can't read", func() bool { return n.Copies.readState(imageID, "") == cantRead })
+	if _, err := n.Copies.OpenCopy(t.Context(), r.object(dataPart, geometry), 0, 1); !errors.Is(err, chunk.ErrUnresolved) {
 		t.Error(err)
 	}
 }
@@ -313,14 +313,14 @@ func TestReaderRefusesOtherObjects(t *testing.T) {
 	o := record{ID: imageID, Size: 1 << 20, HashAlgo: "sha512", Hash: g.hash}.object(dataPart, geometry)
 	foreign, other := o, o
 	foreign.Key, other.Ref = "p:other", imageID+"/other"
-	c := n.copies.newest(imageID)
-	n.removeCopy(c)
+	c := n.Copies.newest(imageID)
+	n.Copies.removeCopy(c)
 	for name, o := range map[string]chunk.Object{"another key": foreign, "another part": other} {
-		if _, err := n.OpenCopy(t.Context(), o, 0, 5); !errors.Is(err, chunk.ErrUnresolved) {
+		if _, err := n.Copies.OpenCopy(t.Context(), o, 0, 5); !errors.Is(err, chunk.ErrUnresolved) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := n.OpenCopy(t.Context(), o, 1<<20, 5); !errors.Is(err, chunk.ErrUnresolved) {
+	if _, err := n.Copies.OpenCopy(t.Context(), o, 1<<20, 5); !errors.Is(err, chunk.ErrUnresolved) {
 		t.Errorf("a range behind the end: %v", err)
 	}
 }
@@ -343,17 +343,17 @@ func TestForwardedRequestNamesNode(t *testing.T) {
 	g := newGlance(t, 1<<20)
 	n := newTestNode(t, g, "n1", nil)
 	h := http.Header{"X-Auth-Token": {"good"}}
-	resp, err := n.Forward(t.Context(), Request{Method: "GET", Target: "/v2/images/" + imageID, Header: h})
+	resp, err := n.Forwarder.Forward(t.Context(), Request{Method: "GET", Target: "/v2/images/" + imageID, Header: h})
 	testkit.Must(t, err)
 	resp.Body.Close()
-	if !n.HasPassed(h.Values("Via")) || n.HasPassed([]string{"1.1 other"}) {
+	if !n.Client.HasPassed(h.Values("Via")) || n.Client.HasPassed([]string{"1.1 other"}) {
 		t.Errorf("a request that was here already is not recognized: %v", h)
 	}
-	if another := newTestNode(t, g, "n1", nil); another.HasPassed(h.Values("Via")) {
+	if another := newTestNode(t, g, "n1", nil); another.Client.HasPassed(h.Values("Via")) {
 		t.Error("a node of another cluster with the same id refuses the request")
 	}
 	// The requests of the node itself also name all nodes on the way.
-	if c, ok := newClient(h, identity.Identity{}); !ok || !n.HasPassed(c.credentials.Values("Via")) {
+	if c, ok := newSender(h, identity.Identity{}); !ok || !n.Client.HasPassed(c.credentials.Values("Via")) {
 		t.Errorf("the way of the request is lost: %v", c.credentials)
 	}
 }
@@ -368,19 +368,19 @@ func TestLinksLeadToNode(t *testing.T) {
 		"http://cloud.example.org.evil/v2/":           "http://cloud.example.org.evil/v2/",
 		"https://cloud.example.org":                   "http://n",
 	} {
-		if got := string(s.ReplaceLinks([]byte(text), "http://n")); got != want {
+		if got := string(s.Client.ReplaceLinks([]byte(text), "http://n")); got != want {
 			t.Errorf("%s becomes %s", text, got)
 		}
 	}
 	// The Glance does not know that its own load balancer has TLS.
-	if got := string(s.ReplaceLinks([]byte("http://cloud.example.org/v2/"), "https://n")); got != "https://n/v2/" {
+	if got := string(s.Client.ReplaceLinks([]byte("http://cloud.example.org/v2/"), "https://n")); got != "https://n/v2/" {
 		t.Errorf("a node with TLS: %s", got)
 	}
 	// A load balancer in front of the node has TLS, and the Glance trusts its X-Forwarded-Proto.
 	behind, err := New(Config{URL: "http://10.0.0.11:9292", Transport: &http.Transport{}})
 	testkit.Must(t, err)
 	defer behind.Close()
-	if got := string(behind.ReplaceLinks([]byte("https://10.0.0.11:9292/v2/"), "http://n")); got != "https://n/v2/" {
+	if got := string(behind.Client.ReplaceLinks([]byte("https://10.0.0.11:9292/v2/"), "http://n")); got != "https://n/v2/" {
 		t.Errorf("behind TLS: %s", got)
 	}
 }
@@ -390,7 +390,7 @@ func TestRecordsAreSharedUntilTheyChange(t *testing.T) {
 	n := newTestNode(t, g, "n1", nil)
 	target := "/v2/images/" + imageID
 	get := func(token string) (*Response, error) {
-		r, ok, err := n.Read(t.Context(), Request{Target: target, Header: http.Header{"X-Auth-Token": {token}}}, identity.Identity{UserID: strings.TrimRight(token, "0123456789")})
+		r, ok, err := n.Responses.Read(t.Context(), Request{Target: target, Header: http.Header{"X-Auth-Token": {token}}}, identity.Identity{UserID: strings.TrimRight(token, "0123456789")})
 		if !ok && err == nil {
 			err = errors.New("not shared")
 		}
@@ -405,7 +405,7 @@ func TestRecordsAreSharedUntilTheyChange(t *testing.T) {
 		})
 	}
 	clients.Wait()
-	if r, ok, err := n.Read(t.Context(), Request{Target: target, Header: http.Header{"X-Auth-Token": {"good"}, "If-None-Match": {"x"}}}, identity.Identity{UserID: "good"}); ok || err != nil {
+	if r, ok, err := n.Responses.Read(t.Context(), Request{Target: target, Header: http.Header{"X-Auth-Token": {"good"}, "If-None-Match": {"x"}}}, identity.Identity{UserID: "good"}); ok || err != nil {
 		t.Errorf("a conditional request gets a shared response: %v %v", r, err)
 	}
 	if small := g.small.Load(); small != 1 {
@@ -415,7 +415,7 @@ func TestRecordsAreSharedUntilTheyChange(t *testing.T) {
 		t.Errorf("another user gets the record: %v %v", r, err)
 	}
 	before := g.small.Load()
-	resp, err := n.Forward(t.Context(), Request{Method: "DELETE", Target: target + "/tags/x", Header: http.Header{"X-Auth-Token": {"good"}}})
+	resp, err := n.Forwarder.Forward(t.Context(), Request{Method: "DELETE", Target: target + "/tags/x", Header: http.Header{"X-Auth-Token": {"good"}}})
 	testkit.Must(t, err)
 	resp.Body.Close()
 	if _, err := get("good"); err != nil || g.small.Load() != before+2 {
@@ -442,14 +442,14 @@ func TestRecordsAreSharedUntilTheyChange(t *testing.T) {
 
 func waitForOutage(n *node) {
 	testkit.WaitUntil(n.t, "the outage is reported", func() bool {
-		ok, since := n.Reachable()
+		ok, since := n.Client.Reachable()
 		return !ok && !since.IsZero()
 	})
 }
 
 func waitUntilReachable(n *node) {
 	testkit.WaitUntil(n.t, "the service is reachable", func() bool {
-		ok, _ := n.Reachable()
+		ok, _ := n.Client.Reachable()
 		return ok
 	})
 }
@@ -476,8 +476,8 @@ func (zeroBody) Close() error                         { return nil }
 
 // All clients of an image can reach its end at the same time.
 func TestCheckOfLargeImageNeedsLittleMemory(t *testing.T) {
-	s := &Service{cfg: Config{Geometry: geometry}, cache: hugeImage{}, images: newImageTable()}
-	f := File{s: s, record: record{ID: imageID, Size: 1 << 20 * geometry.ChunkSize}} // its digests have 32 MB
+	d := &Downloads{cfg: &settings{Geometry: geometry}, cached: &CachedData{cache: hugeImage{}}, images: newImageTable()}
+	f := File{downloads: d, record: record{ID: imageID, Size: 1 << 20 * geometry.ChunkSize}} // its digests have 32 MB
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	testkit.Must(t, f.check(t.Context(), time.Now()))

@@ -155,5 +155,5 @@ func checkUpstream(ctx context.Context, c config.Config, log *slog.Logger) error
 		return err
 	}
 	defer u.Close()
-	return u.Check(ctx)
+	return u.Client.Check(ctx)
 }

@@ -85,11 +85,11 @@ func openUpstream(c config.Config, u upstream.Config) (*upstream.Service, error)
 }
 
 func (u *upstreamCache) openCache(ctx context.Context) error {
-	images := imageData{Source: u.service, Peers: u, CountedStores: []string{upstreamStore}}
+	images := imageData{Source: u.service.Readers, Peers: u, CountedStores: []string{upstreamStore}}
 	if err := u.Node.openCache(ctx, images); err != nil {
 		return err
 	}
-	u.service.Bind(u.reads)
+	u.service.Cached.Bind(u.reads)
 	u.cluster.handle(transport.CallUpstream, u.service.Answer)
 	u.opsRoutes = append(u.opsRoutes, u.registerCachedImages)
 	return nil
@@ -101,23 +101,23 @@ func (u *upstreamCache) openAPI(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	u.health.database, u.health.registry = u.service.Reachable, "the Image service in registry.url"
-	u.health.upstreamFault = u.service.Fault
+	u.health.database, u.health.registry = u.service.Client.Reachable, "the Image service in registry.url"
+	u.health.upstreamFault = u.service.Client.Fault
 	// A node steps aside only if the service answers most other nodes. Then the service is not busy.
-	u.health.mayBeBusy = func() bool { return u.service.IsSilent() && u.aside.reason() == "" }
-	u.service.StartCheck()
-	u.aside.checkUpstream = u.service.Check
+	u.health.mayBeBusy = func() bool { return u.service.Client.IsSilent() && u.aside.reason() == "" }
+	u.service.Client.StartCheck()
+	u.aside.checkUpstream = u.service.Client.Check
 	if c.Auth.Mode == "none" { // the service names its Keystone
 		k := keystoneConfig(c.Auth.Keystone, u.log)
 		k.CAFile = cmp.Or(k.CAFile, c.Registry.CAFile)
-		auth = u.service.Authenticator(k)
+		auth = u.service.Client.Authenticator(k)
 	}
 	u.watchKeystone(auth)
 	cfg, err := u.newAPIConfig(ctx, auth)
 	if err != nil {
 		return err
 	}
-	cfg.Upstream, cfg.Disks, cfg.Members = u.service, u.service, u.db // no image has members
+	cfg.Upstream, cfg.Disks, cfg.Members = u.service, u.service.Disks, u.db // no image has members
 	cfg.HostGuard = apiHostGuard(c)
 	u.proxy, err = api.New(cfg)
 	return err
@@ -153,7 +153,7 @@ func idleServices(c config.Config) (all []periodic.Service) {
 // OpenRange answers another node.
 func (u *upstreamCache) OpenRange(ctx context.Context, q cluster.Request, off, n int64) (chunk.Stream, error) {
 	if q.Owner == cluster.Reader {
-		return u.service.OpenCopy(ctx, q.Object, off, n)
+		return u.service.Copies.OpenCopy(ctx, q.Object, off, n)
 	}
 	return u.cluster.router.Serve(ctx, q, off, n)
 }
@@ -165,7 +165,7 @@ func (u *upstreamCache) Stat(_ context.Context, o chunk.Object) (chunk.Object, e
 
 // Drop forgets the data of an image that another node has found to be wrong.
 func (u *upstreamCache) Drop(_ context.Context, imageID string, _ bool) error {
-	u.service.Forget(imageID)
+	u.service.Cached.Forget(imageID)
 	return nil
 }
 
@@ -232,7 +232,7 @@ func onSameFileSystem(a, b string) bool {
 // registerCachedImages adds the requests of glimpse cache list and remove to the operator API. They apply to this node only.
 func (u *upstreamCache) registerCachedImages(mux *http.ServeMux) {
 	mux.HandleFunc("GET "+opsapi.CachedImagesPath, func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, u.service.CachedImages(), nil)
+		writeJSON(w, u.service.Cached.CachedImages(), nil)
 	})
 	mux.HandleFunc("POST "+opsapi.CachedImagesPath, func(w http.ResponseWriter, r *http.Request) {
 		if rejectForeignRequest(w, r) {
@@ -241,7 +241,7 @@ func (u *upstreamCache) registerCachedImages(mux *http.ServeMux) {
 		var ids, missing []string
 		err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 1<<20)).Decode(&ids)
 		for _, id := range ids {
-			if !u.service.RemoveCached(id) && id != "" {
+			if !u.service.Cached.RemoveCached(id) && id != "" {
 				missing = append(missing, id)
 			}
 		}
