@@ -74,7 +74,9 @@ func TestRepetitionDoesNotOvertakeItsUpload(t *testing.T) {
 				second := first
 				if c.otherNode {
 					second = newNode(t, func(c *Config) {
-						c.Images, c.Operations, c.Import, c.Peers = first.registry, first.ops, first.server.cfg.Import, &toFirst
+						c.Downloader, c.Uploader, c.Stores = first.ops.Downloader, first.ops.Uploader, first.stores
+						c.Locations, c.Deleter, c.Quotas = first.ops.Locations, first.ops.Deleter, first.quotas
+						c.Images, c.Import, c.Peers = first.registry, first.server.cfg.Import, &toFirst
 					})
 					toFirst.other.Store(first.server)
 					toSecond.other.Store(second.server)

@@ -76,7 +76,8 @@ func (n *node) runCaching(c caching.Config) *caching.Service {
 }
 
 func (n *node) newCaching(c caching.Config) *caching.Service {
-	c.Operations, c.Geometry, c.NodeID, c.API = n.ops, smallGeometry, "n", func() string { return "n:9292" }
+	c.Downloader = n.ops.Downloader
+	c.Geometry, c.NodeID, c.API = smallGeometry, "n", func() string { return "n:9292" }
 	s := caching.New(c)
 	n.caches.service.Store(s)
 	return s

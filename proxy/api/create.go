@@ -32,7 +32,7 @@ func createImage(r *request) error {
 	if err != nil {
 		return err
 	}
-	if err := r.server.cfg.Operations.Quotas().Check(r.ctx, m.OwnerID(), quota.Create, 0); err != nil {
+	if err := r.server.cfg.Quotas.Check(r.ctx, m.OwnerID(), quota.Create, 0); err != nil {
 		return err
 	}
 	created, err := r.server.cfg.Images.Create(r.ctx, m)

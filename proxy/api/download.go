@@ -23,7 +23,7 @@ import (
 //
 // The steps are:
 //   - loadForDownload checks the caller's permission,
-//   - Operations.Data selects the location and the cache key,
+//   - Downloader.Data selects the location and the cache key,
 //   - requestedRange parses the Range header,
 //   - streamRange opens the range in the cache (package cachestore). For parts that are not
 //     in the cache, cluster/routing.Router selects the node to ask: see its method ToZone.
@@ -37,11 +37,11 @@ func downloadImage(r *request) error {
 		return err
 	}
 	if _, ok := r.wantsFormerFile(m); ok {
-		if m, err = r.server.cfg.Operations.BeforeConversion(r.ctx, m); err != nil {
+		if m, err = r.server.cfg.Downloader.BeforeConversion(r.ctx, m); err != nil {
 			return err
 		}
 	}
-	d, err := r.server.cfg.Operations.Data(r.ctx, m, prefer...)
+	d, err := r.server.cfg.Downloader.Data(r.ctx, m, prefer...)
 	if errors.Is(err, origin.ErrNoData) {
 		return r.respondNoContent(nil) // as in Glance, but also with a range
 	}
@@ -198,7 +198,7 @@ func getManifest(r *request) error {
 	if err != nil {
 		return err
 	}
-	d, err := r.server.cfg.Operations.Data(r.ctx, m)
+	d, err := r.server.cfg.Downloader.Data(r.ctx, m)
 	if errors.Is(err, origin.ErrNoData) {
 		return image.Errorf(image.NotFound, "The image has no data.")
 	}

@@ -47,7 +47,9 @@ type node struct {
 	registry registry.Registry
 	store    *mem.Store
 	origin   *blockableSource
-	ops      *operations.Service
+	ops      *operations.Set
+	stores   *origin.Stores
+	quotas   *quota.Service
 	hasher   *hashing.Service
 	cache    *cachestore.Store
 	caches   *nodeCaches
@@ -139,8 +141,9 @@ func buildNode(t *testing.T, more []origin.Store, quotas quota.Config, change fu
 	n.hasher = hashing.New(hashing.Config{Registry: n.registry, Resolver: source.Resolver, Reader: source.Reader,
 		Stores: stores, Cache: f, Limit: limit, Geometry: smallGeometry, HashAlgo: "sha512"})
 	quotas.Registry = n.registry
+	n.stores, n.quotas = stores, quota.New(quotas)
 	svc, err := operations.New(operations.Config{
-		Quotas: quota.New(quotas), Registry: n.registry, Resolver: source.Resolver, Reader: source.Reader,
+		Quotas: n.quotas, Registry: n.registry, Resolver: source.Resolver, Reader: source.Reader,
 		Stores: stores, Cache: f, Hashing: n.hasher, HashLimit: limit, Geometry: smallGeometry,
 		Limits: image.DefaultLimits(), HashAlgo: "sha512", RequireFormatMatch: true,
 	})
@@ -152,8 +155,12 @@ func buildNode(t *testing.T, more []origin.Store, quotas quota.Config, change fu
 	n.newCaching(caching.Config{Registry: n.registry, Cache: cache})
 	f.Store, f.client = cache, cache.NewLevel("client", cache.NewLevel("zone", cache.NewLevel("home", n.origin)))
 	c := Config{
-		Images: n.registry, Tags: n.registry, Members: n.registry, Operations: svc, Import: n.newImporter(), Tasks: n.registry, Auth: tokenAuth{}, Policy: policyWith(t, nil), LimitParamDefault: 25, APILimitMax: 1000, Limits: image.DefaultLimits(), HashAlgo: "sha512",
+		Images: n.registry, Tags: n.registry, Members: n.registry, Import: n.newImporter(), Tasks: n.registry,
+		Auth: tokenAuth{}, Policy: policyWith(t, nil), LimitParamDefault: 25, APILimitMax: 1000,
+		Limits: image.DefaultLimits(), HashAlgo: "sha512",
 		MaxConnections: 1000, HeaderTimeout: testkit.WaitLimit, StallTimeout: testkit.WaitLimit, MinRate: 1024,
+		Downloader: svc.Downloader, Uploader: svc.Uploader,
+		Locations: svc.Locations, Deleter: svc.Deleter, Stores: stores, Quotas: n.quotas,
 		Metadefs: n.registry, Caches: n.caches, Disks: n.registry,
 	}
 	if change != nil {
@@ -188,7 +195,9 @@ func (n *node) newImporter() *importing.Service {
 	pipeline, err := plugins.New(plugins.Config{})
 	testkit.Must(n.t, err)
 	s := importing.New(importing.Config{
-		Registry: n.registry, Operations: n.ops, Methods: []importing.Method{importing.GlanceDirect, importing.WebDownload, importing.CopyImage},
+		Registry: n.registry, Uploader: n.ops.Uploader, Copier: n.ops.Copier,
+		Locations: n.ops.Locations, Deleter: n.ops.Deleter, Stores: n.stores, Quotas: n.quotas,
+		Methods: []importing.Method{importing.GlanceDirect, importing.WebDownload, importing.CopyImage},
 		Fetcher: web, Plugins: pipeline, Limits: image.DefaultLimits(), Poll: 10 * time.Millisecond,
 	})
 	ctx, stop := context.WithCancel(context.Background())

@@ -24,7 +24,7 @@ func TestHeldImageOutlivesItsDeletion(t *testing.T) {
 	hold := path + "/holds/compute1"
 	m, err := n.registry.Get(t.Context(), id)
 	testkit.Must(t, err)
-	d, err := n.ops.Data(t.Context(), m)
+	d, err := n.ops.Downloader.Data(t.Context(), m)
 	testkit.Must(t, err)
 	r := n.request(novaToken, "PUT", hold, "")
 	if r.code != 204 || r.header.Get("X-Glimpse-Hold-Seconds") != "1209600" {
@@ -43,7 +43,7 @@ func TestHeldImageOutlivesItsDeletion(t *testing.T) {
 	}
 	scrub := func() {
 		t.Helper()
-		_, err := n.ops.Scrub(t.Context(), 0)
+		_, err := n.ops.Deleter.Scrub(t.Context(), 0)
 		testkit.Must(t, err)
 	}
 	n.cache.Drop(d.Object().Key) // the data must come from the store

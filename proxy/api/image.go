@@ -32,7 +32,7 @@ func (r *request) viewOptions(m image.Image) view.Options {
 	c := r.server.cfg
 	o := view.Options{Stores: r.server.isMultiStore(), Locations: c.ShowMultipleLocations}
 	if c.ShowImageDirectURL {
-		if l := c.Operations.Stores().ByWeight(m); len(l) > 0 {
+		if l := c.Stores.ByWeight(m); len(l) > 0 {
 			o.DirectURL = l[0].URL
 		}
 	}
@@ -47,7 +47,7 @@ func (r *request) withVisibleLocations(m image.Image) image.Image {
 		m.Locations = nil
 		return m
 	}
-	return r.server.cfg.Operations.Stores().ForCallers(m)
+	return r.server.cfg.Stores.ForCallers(m)
 }
 
 // deleteImage deletes an image and its data.
@@ -62,7 +62,7 @@ func deleteImage(r *request) error {
 	if done, err := r.deleteOnStageHost(m); done || err != nil {
 		return err
 	}
-	if err := r.server.cfg.Operations.Delete(r.ctx, m); err != nil {
+	if err := r.server.cfg.Deleter.Delete(r.ctx, m); err != nil {
 		return err
 	}
 	r.deleteEncryptionKey(m)
@@ -102,10 +102,10 @@ func (r *request) deleteEncryptionKey(m image.Image) {
 		return
 	}
 	ctx := context.WithoutCancel(r.ctx)
-	if err = r.server.cfg.Operations.CheckMayDelete(ctx); err == nil { // without the key, the data of the original is lost
+	if err = r.server.cfg.Deleter.CheckMayDelete(ctx); err == nil { // without the key, the data of the original is lost
 		err = r.server.cfg.DeleteKey(ctx, id, image.Secret(r.header("X-Auth-Token")))
 	} else {
-		err = errors.Join(err, r.server.cfg.Operations.NoteKeptKey(ctx, m.ID, id.String()))
+		err = errors.Join(err, r.server.cfg.Deleter.NoteKeptKey(ctx, m.ID, id.String()))
 	}
 	if err != nil {
 		r.server.cfg.Log.Warn("the encryption key of a deleted image stays in the key manager", "image", m.ID, "key", id, "error", err)

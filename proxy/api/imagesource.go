@@ -59,7 +59,7 @@ func (registryImages) outlivesDeletion(context.Context, string, bool) bool { ret
 func (registryImages) forGuests(_ context.Context, m image.Image) image.Image { return m }
 
 func (s registryImages) openFile(ctx context.Context, m image.Image, isForDownload bool) (imageFile, error) {
-	data, err := s.cfg.Operations.CurrentData(ctx, m)
+	data, err := s.cfg.Downloader.CurrentData(ctx, m)
 	if err == nil && isForDownload {
 		data, err = data.BindToCopy(ctx)
 	}

@@ -111,7 +111,7 @@ func (r *request) downloadGranted(g links.Grant) error {
 	case g.Raw:
 		return r.sendDisk(m)
 	}
-	d, err := r.server.cfg.Operations.Data(r.ctx, m)
+	d, err := r.server.cfg.Downloader.Data(r.ctx, m)
 	if errors.Is(err, origin.ErrNoData) {
 		return errNoData // the owner of a link would take 204 for an empty file
 	}

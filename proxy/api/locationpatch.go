@@ -104,7 +104,7 @@ type imagePatch struct {
 	operations   []jsonpatch.Operation
 	inputs       map[int][]locationInput           // parsed locations, by the index of their operation
 	newPlaces    []operations.NewLocation          // locations that the dry run adds
-	foundPlaces  map[string]operations.NewLocation // result of Operations.Contact by URL; nil during the dry run
+	foundPlaces  map[string]operations.NewLocation // result of Locations.DetermineSize by URL; nil during the dry run
 	hasNewHashes bool                              // true: the patch adds hashes to the record
 }
 
@@ -117,7 +117,7 @@ func (r *request) statNewLocations(m image.Image, patch *imagePatch) error {
 	}
 	patch.foundPlaces = map[string]operations.NewLocation{}
 	for _, p := range patch.newPlaces {
-		found, err := r.server.cfg.Operations.DetermineSize(r.ctx, p, m, r.mayUseAnyLocation(m))
+		found, err := r.server.cfg.Locations.DetermineSize(r.ctx, p, m, r.mayUseAnyLocation(m))
 		if err != nil {
 			return err
 		}
@@ -172,7 +172,7 @@ func (r *request) applyLocationOperation(m *image.Image, op jsonpatch.Operation,
 }
 
 func (r *request) removeLocation(m *image.Image, at string) error {
-	all := r.server.cfg.Operations.Stores().ByWeight(*m) // as callers see them
+	all := r.server.cfg.Stores.ByWeight(*m) // as callers see them
 	if len(all) == 1 {
 		return image.Errorf(image.Forbidden, "Cannot remove last location in the image.")
 	}
@@ -186,7 +186,7 @@ func (r *request) removeLocation(m *image.Image, at string) error {
 
 // replaceLocations sets the locations of an image without any. Else only their metadata may change, except the store.
 func (r *request) replaceLocations(m *image.Image, all []locationInput, patch *imagePatch) error {
-	old := r.server.cfg.Operations.Stores().ByWeight(*m)
+	old := r.server.cfg.Stores.ByWeight(*m)
 	if len(old) == 0 {
 		if err := checkQuota("locations", len(all), r.server.cfg.Limits.Locations); err != nil {
 			return err
@@ -219,7 +219,7 @@ func (r *request) replaceLocations(m *image.Image, all []locationInput, patch *i
 }
 
 func (r *request) addLocation(m *image.Image, at string, input locationInput, patch *imagePatch) error {
-	n := len(r.server.cfg.Operations.Stores().ByWeight(*m))
+	n := len(r.server.cfg.Stores.ByWeight(*m))
 	if _, ok := parsePosition(at, n, true); !ok {
 		return image.Errorf(image.Invalid, "Invalid position for adding a location.")
 	}
@@ -232,7 +232,7 @@ func (r *request) addLocation(m *image.Image, at string, input locationInput, pa
 // appendLocation adds a location to the image. During the dry run the size of its data is
 // not known yet. All copies of an image must have the same size.
 func (r *request) appendLocation(m *image.Image, input locationInput, patch *imagePatch) error {
-	p, err := r.server.cfg.Operations.Locate(input.url, input.metadata)
+	p, err := r.server.cfg.Locations.Locate(input.url, input.metadata)
 	if err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ func addImageLocation(r *request) error {
 	if err != nil {
 		return err
 	}
-	_, err = r.server.cfg.Operations.UpdateLocations(r.ctx, m.ID, []operations.NewLocation{p}, true, func(m *image.Image) error {
+	_, err = r.server.cfg.Locations.UpdateLocations(r.ctx, m.ID, []operations.NewLocation{p}, true, func(m *image.Image) error {
 		if err := r.checkNewLocation(*m); err != nil {
 			return err
 		}
@@ -100,7 +100,7 @@ func (r *request) resolveNewLocation(m image.Image, url string) (operations.NewL
 	if err := r.checkNewLocation(m); err != nil {
 		return operations.NewLocation{}, err
 	}
-	p, err := r.server.cfg.Operations.Locate(url, nil)
+	p, err := r.server.cfg.Locations.Locate(url, nil)
 	if err != nil {
 		return p, err
 	}
@@ -108,7 +108,7 @@ func (r *request) resolveNewLocation(m image.Image, url string) (operations.NewL
 	if !p.Anonymous && !p.Direct && !trusted {
 		return p, image.Errorf(image.Forbidden, "Only a service may add locations in stores other than http.")
 	}
-	return r.server.cfg.Operations.DetermineSize(r.ctx, p, m, trusted)
+	return r.server.cfg.Locations.DetermineSize(r.ctx, p, m, trusted)
 }
 
 // checkNewLocation returns an error if the image can't get a location now.

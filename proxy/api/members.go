@@ -68,7 +68,7 @@ func addMember(r *request) error {
 	if err != nil {
 		return err
 	}
-	r.server.cfg.Operations.Share(r.ctx, m)
+	r.server.cfg.Locations.Share(r.ctx, m)
 	return r.respondJSON(fasthttp.StatusOK, view.Member(member))
 }
 
@@ -114,7 +114,7 @@ func removeMember(r *request) error {
 	if err := r.server.cfg.Members.RemoveMember(r.ctx, m.ID, member.MemberID); err != nil {
 		return err
 	}
-	r.server.cfg.Operations.Share(r.ctx, m)
+	r.server.cfg.Locations.Share(r.ctx, m)
 	return r.respondNoContent(nil)
 }
 

@@ -92,7 +92,7 @@ func (r *request) nameCaller(t *history.Transfer) {
 
 // noteLocations finds out whether a download depends on the server of a user.
 func (r *request) noteLocations(m image.Image) {
-	r.readsUsersData = r.server.cfg.Operations.Stores().IsUsers(m)
+	r.readsUsersData = r.server.cfg.Stores.IsUsers(m)
 }
 
 var errNodeStops = errors.New("the node has stopped during the transfer")

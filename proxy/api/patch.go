@@ -34,7 +34,7 @@ func patchImage(r *request) error {
 		if err := r.statNewLocations(m, patch); err != nil {
 			return err
 		}
-		m, err = r.server.cfg.Operations.UpdateLocations(r.ctx, m.ID, slices.Collect(maps.Values(patch.foundPlaces)), patch.hasNewHashes, apply)
+		m, err = r.server.cfg.Locations.UpdateLocations(r.ctx, m.ID, slices.Collect(maps.Values(patch.foundPlaces)), patch.hasNewHashes, apply)
 	} else {
 		m, err = r.server.cfg.Images.Update(r.ctx, m.ID, apply)
 	}
@@ -42,7 +42,7 @@ func patchImage(r *request) error {
 		return err
 	}
 	if m.Visibility != before || hasLocationChanges(patch.operations) {
-		r.server.cfg.Operations.Share(r.ctx, m)
+		r.server.cfg.Locations.Share(r.ctx, m)
 	}
 	return r.respondJSON(fasthttp.StatusOK, r.renderImage(m))
 }

@@ -16,10 +16,12 @@ import (
 	"glimpse/proxy/access/identity"
 	"glimpse/proxy/access/links"
 	"glimpse/proxy/access/policy"
+	"glimpse/proxy/access/quota"
 	"glimpse/proxy/api/imageschema"
 	"glimpse/proxy/formats/rawdisk"
 	"glimpse/proxy/images/importing"
 	"glimpse/proxy/images/operations"
+	"glimpse/proxy/images/origin"
 	"glimpse/proxy/reports/history"
 	"glimpse/proxy/reports/hostreport"
 	"glimpse/proxy/reports/notifications"
@@ -82,7 +84,12 @@ type Config struct {
 	Metadefs   registry.Metadefs
 	Caches     Caches
 	Disks      Disks // for compute hosts
-	Operations *operations.Service
+	Downloader *operations.Downloader
+	Uploader   *operations.Uploader
+	Locations  *operations.Locations
+	Deleter    *operations.Deleter
+	Stores     *origin.Stores
+	Quotas     *quota.Service // nil: no quotas
 	Auth       identity.Authenticator
 	Policy     func() *policy.Engine // returns the current rules; each request uses one set of rules to its end
 
@@ -202,8 +209,10 @@ func New(c Config) (*Server, error) {
 	if c.Members == nil || c.Disks == nil || c.Auth == nil || c.Policy == nil {
 		return nil, errors.New("proxy: Members, Disks, Auth and Policy must be set")
 	}
-	if c.Upstream == nil && (c.Images == nil || c.Metadefs == nil || c.Caches == nil || c.Operations == nil) {
-		return nil, errors.New("proxy: Images, Metadefs, Caches and Operations, or Upstream must be set")
+	hasOperations := c.Downloader != nil && c.Uploader != nil && c.Locations != nil && c.Deleter != nil &&
+		c.Stores != nil
+	if c.Upstream == nil && (c.Images == nil || c.Metadefs == nil || c.Caches == nil || !hasOperations) {
+		return nil, errors.New("proxy: Images, Metadefs, Caches, Stores and the operations, or Upstream must be set")
 	}
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	if c.Observe == nil {

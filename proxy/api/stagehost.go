@@ -166,7 +166,7 @@ func (r *request) deleteOnStageHost(m image.Image) (done bool, err error) {
 		return false, err
 	}
 	//mutate:false TestCopyDeletesNothingThroughOtherServices
-	if r.server.cfg.Operations.CheckMayDelete(r.ctx) != nil { // the Glance would delete the image of the original
+	if r.server.cfg.Deleter.CheckMayDelete(r.ctx) != nil { // the Glance would delete the image of the original
 		return false, nil
 	}
 	resp, ok := r.forward(m, address, nil)

@@ -19,10 +19,10 @@ func (s *Server) isMultiStore() bool { return !s.cfg.SingleStore }
 // storeIDs returns the ids of all stores, the default store first.
 func (s *Server) storeIDs() []string {
 	var ids []string
-	if id := s.cfg.Operations.Stores().DefaultID(); id != "" {
+	if id := s.cfg.Stores.DefaultID(); id != "" {
 		ids = append(ids, id)
 	}
-	for _, st := range s.cfg.Operations.Stores().All() {
+	for _, st := range s.cfg.Stores.All() {
 		if !slices.Contains(ids, st.ID) {
 			ids = append(ids, st.ID)
 		}
@@ -36,7 +36,7 @@ func listStores(r *request) error {
 		return errSingleStore
 	}
 	list := []view.StoreInfo{}
-	for _, st := range r.server.cfg.Operations.Stores().All() {
+	for _, st := range r.server.cfg.Stores.All() {
 		list = append(list, r.server.storeInfo(st))
 	}
 	return r.respondJSON(fasthttp.StatusOK, map[string]any{"stores": list})
@@ -51,7 +51,7 @@ func listStoreDetails(r *request) error {
 		return err
 	}
 	list := []view.StoreDetail{}
-	for _, st := range r.server.cfg.Operations.Stores().All() {
+	for _, st := range r.server.cfg.Stores.All() {
 		d := view.StoreDetail{StoreInfo: r.server.storeInfo(st), Type: st.Type, Weight: st.Weight, Properties: st.Properties}
 		d.TempURL = r.server.cfg.Links().Enabled()
 		if d.Properties == nil {
@@ -64,7 +64,7 @@ func listStoreDetails(r *request) error {
 
 func (s *Server) storeInfo(st origin.Store) view.StoreInfo {
 	info := view.StoreInfo{ID: st.ID, Description: st.Description}
-	if st.ID == s.cfg.Operations.Stores().DefaultID() {
+	if st.ID == s.cfg.Stores.DefaultID() {
 		info.Default = "true"
 	}
 	if st.ReadOnly {
@@ -76,7 +76,7 @@ func (s *Server) storeInfo(st origin.Store) view.StoreInfo {
 // storeOfPath returns the id of the store in the path, if this node knows the store.
 func (r *request) storeOfPath() (string, error) {
 	store, err := r.pathParam("store")
-	if err == nil && r.server.cfg.Operations.Stores().ByID(store) == nil {
+	if err == nil && r.server.cfg.Stores.ByID(store) == nil {
 		err = image.Errorf(image.Conflict, "The selected store %s is not available on this node.", truncate(store))
 	}
 	return store, err
@@ -101,7 +101,7 @@ func deleteFromStore(r *request) error {
 	if err := r.checkOwner(m); err != nil {
 		return err
 	}
-	return r.respondNoContent(r.server.cfg.Operations.DeleteFromStore(r.ctx, m, store))
+	return r.respondNoContent(r.server.cfg.Deleter.DeleteFromStore(r.ctx, m, store))
 }
 
 // requestedStore returns the store that an upload selects. In single-store mode, the header has no effect.
@@ -133,7 +133,7 @@ func (r *request) preferredStores(m image.Image) ([]string, error) {
 		return nil, err
 	}
 	for _, id := range list {
-		if r.server.cfg.Operations.Stores().ByID(id) == nil {
+		if r.server.cfg.Stores.ByID(id) == nil {
 			if cached, err := r.server.cfg.Caches.CachedImages(r.ctx, m.ID); err == nil && len(cached) > 0 {
 				return nil, nil // as in Glance: the data comes from no store
 			}
@@ -145,7 +145,7 @@ func (r *request) preferredStores(m image.Image) ([]string, error) {
 
 // getUsage returns the usage and the limits of the caller's project. As in Glance, only Keystone's limits count.
 func getUsage(r *request) error {
-	all, err := r.server.cfg.Operations.Quotas().Usage(r.ctx, r.caller.ProjectID)
+	all, err := r.server.cfg.Quotas.Usage(r.ctx, r.caller.ProjectID)
 	if err != nil {
 		return err
 	}

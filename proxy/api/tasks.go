@@ -309,7 +309,7 @@ func (r *request) parseTaskInput(v any) (m image.Image, from string, err error) 
 func (r *request) removeNewImage(m image.Image) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), 10*time.Second)
 	defer cancel()
-	if err := r.server.cfg.Operations.Delete(ctx, m); err != nil {
+	if err := r.server.cfg.Deleter.Delete(ctx, m); err != nil {
 		r.server.cfg.Log.Warn("the image of a refused task could not be deleted", "image", m.ID, "error", err)
 	}
 }

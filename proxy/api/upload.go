@@ -22,7 +22,7 @@ import (
 
 // uploadImage stores the data of an image.
 func uploadImage(r *request) error {
-	return r.receiveImage(r.checkUpload, r.requestedStore(), r.server.cfg.Operations.Upload)
+	return r.receiveImage(r.checkUpload, r.requestedStore(), r.server.cfg.Uploader.Upload)
 }
 
 func (r *request) receiveImage(check func() (image.Image, int64, error), target string, store storeFunc) error {

@@ -320,7 +320,7 @@ func uploadFirstPart(r *request) error {
 				interrupt()
 			}
 		}
-		return r.trackUpload(r.server.cfg.Operations.Upload)(ctx, u)
+		return r.trackUpload(r.server.cfg.Uploader.Upload)(ctx, u)
 	})
 	return r.respondNoContent(err)
 }

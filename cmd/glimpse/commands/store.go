@@ -261,7 +261,7 @@ func (c storeClean) Run(ctx context.Context, out io.Writer) error {
 		}
 		reaped, rerr := w.Reap(ctx)
 		//mutate:replace TestStoreCommandsChangeOnlySelectedData c.Idle => 0
-		swept, serr := w.Sweep(ctx, c.Idle)
+		swept, serr := w.Deleter.Sweep(ctx, c.Idle)
 		fmt.Fprintf(out, "deleted %d unfinished uploads and copies, kept %d\n", reaped.Done+swept.Done, reaped.Kept+swept.Kept)
 		return errors.Join(rerr, serr)
 	})

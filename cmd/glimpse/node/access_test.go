@@ -198,7 +198,7 @@ func (r *testNode) dataOf(img string) operations.Data {
 	r.t.Helper()
 	m, err := r.db.Get(r.t.Context(), path.Base(img))
 	testkit.Must(r.t, err)
-	d, err := r.reaper.Deleter.(*operations.Service).Data(r.t.Context(), m)
+	d, err := r.operations.Downloader.Data(r.t.Context(), m)
 	testkit.Must(r.t, err)
 	return d
 }

@@ -163,16 +163,16 @@ func TestNodesAndCommandsWorkInStoresOfOtherZones(t *testing.T) {
 		command := c.openCommand(way.from)
 		m, err := command.DB.Get(t.Context(), id)
 		testkit.Must(t, err)
-		if v, err := command.Verify(t.Context(), m, m.Locations[0], nil); err != nil || !v.Good() || v.Bytes != int64(len(data)) {
+		if v, err := command.Copier.Verify(t.Context(), m, m.Locations[0], nil); err != nil || !v.Good() || v.Bytes != int64(len(data)) {
 			t.Errorf("verify: %+v %v", v, err)
 		}
-		testkit.Must(t, command.Copy(t.Context(), m, way.near, nil))
+		testkit.Must(t, command.Copier.Copy(t.Context(), m, way.near, nil))
 		u.expect(204, "DELETE", "/v2/stores/"+way.away+"/"+id, "")
 		c.expectFiles(way.away)
 
 		m, err = command.DB.Get(t.Context(), id)
 		testkit.Must(t, err)
-		testkit.Must(t, command.Copy(t.Context(), m, way.away, nil))
+		testkit.Must(t, command.Copier.Copy(t.Context(), m, way.away, nil))
 		c.expectFiles(way.away, id)
 		if r, err := command.CheckStore(t.Context(), *command.Stores().ByID(way.away)); err != nil || r.Unfinished != "0" {
 			t.Errorf("check: %+v %v", r, err)
@@ -182,7 +182,7 @@ func TestNodesAndCommandsWorkInStoresOfOtherZones(t *testing.T) {
 		testkit.Must(t, os.WriteFile(unfinished, nil, 0o600))
 		testkit.WaitUntil(t, "store clean removes unfinished data", func() bool {
 			centre.cluster.heartbeat.Trigger() // shows the command that the database is no copy
-			r, err := command.Sweep(t.Context(), 0)
+			r, err := command.Deleter.Sweep(t.Context(), 0)
 			return err == nil && r.Done == 1
 		})
 

@@ -16,6 +16,7 @@ import (
 	"glimpse/cmd/glimpse/node/storage"
 	"glimpse/cmd/glimpse/ops/diagnosis"
 	"glimpse/proxy/access/identity"
+	"glimpse/proxy/access/quota"
 	"glimpse/proxy/api"
 	"glimpse/proxy/images/hashing"
 	"glimpse/proxy/images/hashing/spool"
@@ -39,12 +40,12 @@ type imageService struct {
 
 	imageStores *origin.Stores
 
-	hashLimit  *hashing.Limit
-	hasher     *hashing.Service
-	operations *operations.Service
-	admin      *storage.Admin // the same operations, for glimpse doctor
-	caching    *caching.Service
-	deleteKey  func(context.Context, uuid.UUID, image.Secret) error // see api.Config
+	hashLimit *hashing.Limit
+	hasher    *hashing.Service
+	quotas    *quota.Service // nil: no quotas
+	admin     *storage.Admin // the same operations, for glimpse doctor
+	caching   *caching.Service
+	deleteKey func(context.Context, uuid.UUID, image.Secret) error // see api.Config
 }
 
 func (s *imageService) openRecords(context.Context) error {
@@ -167,26 +168,25 @@ func (s *imageService) openOperations(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	quotas, err := openQuotas(s.Node, s.registry)
-	if err != nil {
+	if s.quotas, err = openQuotas(s.Node, s.registry); err != nil {
 		return err
 	}
-	s.admin, err = s.stores.OpenOperations(operations.Config{
+	s.operations, s.admin, err = s.stores.OpenOperations(operations.Config{
 		Registry: s.registry, Cache: s.reads, Hashing: s.hasher, HashLimit: s.hashLimit, HashAfterUpload: c.API.HashAfterUpload,
 		//mutate:replace TestDataOfDeletedImageStaysAsConfigured c.API.DelayedDelete => false
-		Certificates: certificates, Quotas: quotas, DelayedDelete: c.API.DelayedDelete, TempDir: c.DataDir, Log: s.log,
+		Certificates: certificates, Quotas: s.quotas, DelayedDelete: c.API.DelayedDelete, TempDir: c.DataDir, Log: s.log,
 		Buffers: s.cache,
 	})
 	if err != nil {
 		return err
 	}
-	s.operations = s.admin.Service
 	var peers caching.Peers
 	if s.cluster != nil {
 		peers = s.cluster
 	}
 	s.caching = caching.New(caching.Config{
-		Registry: s.registry, Operations: s.operations, Cache: s.cache, Geometry: g, NodeID: s.id, NodeName: c.NodeName(), Zone: c.Node.Zone, Peers: peers,
+		Downloader: s.operations.Downloader,
+		Registry:   s.registry, Cache: s.cache, Geometry: g, NodeID: s.id, NodeName: c.NodeName(), Zone: c.Node.Zone, Peers: peers,
 		Owns: s.cluster.ownsExtent(), KeepsCopy: s.cluster.keepsCopy(), API: apiAddress(s.cluster, c), StatisticsFile: filepath.Join(c.DataDir, "cache-statistics"), Log: s.log,
 	})
 	if err := s.caching.Start(ctx); err != nil && s.offline == nil { // see completeStart
@@ -196,7 +196,7 @@ func (s *imageService) openOperations(ctx context.Context) error {
 	s.work.registered = append(s.work.registered, func(ctx context.Context, r *periodic.Runner) func() {
 		return s.caching.Register(ctx, r, c.Node.Role != "client")
 	})
-	return s.operations.CheckParts()
+	return s.operations.Uploader.CheckParts()
 }
 
 func (s *imageService) openAPI(ctx context.Context) error {
@@ -217,7 +217,10 @@ func (s *imageService) openAPI(ctx context.Context) error {
 		return err
 	}
 	cfg.Images, cfg.Tags, cfg.Members, cfg.Metadefs, cfg.Caches, cfg.Disks = s.tracer.Images(s.records), s.registry, s.forDownloads(), s.registry, allCaches{s.registry, s.caching}, s.disks
-	cfg.Operations, cfg.Import, cfg.Tasks, cfg.DeleteKey = s.operations, s.importer, s.registry, s.deleteKey
+	cfg.Downloader, cfg.Uploader = s.operations.Downloader, s.operations.Uploader
+	cfg.Locations, cfg.Deleter = s.operations.Locations, s.operations.Deleter
+	cfg.Stores, cfg.Quotas = s.imageStores, s.quotas
+	cfg.Import, cfg.Tasks, cfg.DeleteKey = s.importer, s.registry, s.deleteKey
 	//mutate:replace TestTokenOfUserReachesOnlyConfiguredGlance s.config.Import.GlanceURLs => nil
 	cfg.HostGuard, cfg.GlanceURLs = apiHostGuard(s.config), s.config.Import.GlanceURLs
 	if cfg.GlanceClient, err = glanceClient(s.Node); err != nil {
@@ -245,12 +248,13 @@ type allCaches struct {
 }
 
 func (s *imageService) addServices(context.Context) error {
-	s.reaper = &registry.Reaper{Uploads: s.registry, Deleter: s.operations, Log: s.log, Access: s.origin.Resolver.Reach()}
+	s.reaper = &registry.Reaper{Uploads: s.registry, Deleter: s.operations.Deleter, Log: s.log, Access: s.origin.Resolver.Reach()}
 	s.work.repeated = slices.Concat(
-		maintenanceServices(s.config, s.db, s.stores.ReaperPass(s.reaper), s.operations), s.auditServices(), hashingServices(s.config, s.hasher),
+		maintenanceServices(s.config, s.db, s.stores.ReaperPass(s.reaper), s.operations.Deleter),
+		s.auditServices(), hashingServices(s.config, s.hasher),
 		s.storeAuditor.services(s.Node, auditing.Config{
 			Registry: s.registry, Resolver: s.origin.Resolver, Reader: s.origin.Reader,
-			Stores: s.imageStores, Operations: s.operations, Hashing: s.hasher, HashLimit: s.hashLimit,
+			Stores: s.imageStores, Copier: s.operations.Copier, Hashing: s.hasher, HashLimit: s.hashLimit,
 			Cache: s.reads.client, Geometry: s.settings.Geometry, NodeID: s.id, Log: s.log,
 		}),
 		prunerServices(s.cache, s.caching.WaitForPins),

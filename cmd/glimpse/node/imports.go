@@ -43,7 +43,9 @@ func openImporter(n *imageService) (*importing.Service, error) {
 	}
 	s := importing.New(importing.Config{
 		//mutate:replace TestConfiguredRulesHoldDuringImports Methods: methods => Methods: append(methods, importing.CopyImage)
-		Registry: n.registry, Operations: n.operations, Methods: methods, Fetcher: client, Remote: regions, Plugins: pipeline, Limits: c.API.ImageLimits(),
+		Registry: n.registry, Methods: methods, Fetcher: client, Remote: regions, Plugins: pipeline, Limits: c.API.ImageLimits(),
+		Uploader: n.operations.Uploader, Copier: n.operations.Copier,
+		Locations: n.operations.Locations, Deleter: n.operations.Deleter, Stores: n.imageStores, Quotas: n.quotas,
 		NodeID: n.id, StageHost: stageHost(c), TaskOptions: i.TaskOptions, OwnTasks: c.Node.Role == "client", Rules: n.keeping,
 		Observe: func(method importing.Method, ok bool, took time.Duration) {
 			result := map[bool]string{true: "success", false: "failure"}[ok]

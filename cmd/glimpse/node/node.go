@@ -23,6 +23,7 @@ import (
 	"glimpse/proxy/api"
 	"glimpse/proxy/api/imageschema"
 	"glimpse/proxy/images/importing"
+	"glimpse/proxy/images/operations"
 	"glimpse/proxy/images/origin"
 	"glimpse/proxy/reports/hostreport"
 	"glimpse/proxy/sending/delivery"
@@ -98,6 +99,7 @@ type Node struct {
 	// Work without a request.
 	work         work
 	runner       *periodic.Runner
+	operations   *operations.Set    // nil: the node has no database
 	importer     *importing.Service // nil: the node imports no images
 	keeping      *keeping.Service   // nil: the node has no stores
 	reaper       *registry.Reaper

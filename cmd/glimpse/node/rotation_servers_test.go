@@ -19,7 +19,7 @@ func (r *testNode) verifyInStore(id string) operations.Verdict {
 	r.t.Helper()
 	m, err := r.reaper.Uploads.(registry.Registry).Get(r.t.Context(), id)
 	testkit.Must(r.t, err)
-	v, err := r.reaper.Deleter.(*operations.Service).Verify(r.t.Context(), m, m.Locations[0], nil)
+	v, err := r.operations.Copier.Verify(r.t.Context(), m, m.Locations[0], nil)
 	testkit.Must(r.t, err)
 	return v
 }

@@ -70,7 +70,7 @@ func (n *Node) clientBytes() int64 {
 
 // maintenanceServices returns the services that remove unneeded data. Client nodes have none.
 func maintenanceServices(
-	c config.Config, db *sqlstore.DB, reap func(context.Context) (registry.Report, error), svc *operations.Service,
+	c config.Config, db *sqlstore.DB, reap func(context.Context) (registry.Report, error), svc *operations.Deleter,
 ) []periodic.Service {
 	if c.Node.Role == "client" {
 		return nil

@@ -18,7 +18,7 @@ func TestNodeNoticesZoneThatLeaves(t *testing.T) {
 	id := path.Base(east.user().upload("", "data"))
 	m, err := centre.db.Get(t.Context(), id)
 	testkit.Must(t, err)
-	testkit.Must(t, c.openCommand(centre).Copy(t.Context(), m, "west", nil))
+	testkit.Must(t, c.openCommand(centre).Copier.Copy(t.Context(), m, "west", nil))
 	m, err = centre.db.Get(t.Context(), id)
 	testkit.Must(t, err)
 

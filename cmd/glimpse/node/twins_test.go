@@ -26,7 +26,7 @@ func TestEdgeNodeGetsItsProofFromOtherNodes(t *testing.T) {
 		copyToEdge := func() {
 			m, err := centre.db.Get(t.Context(), id)
 			testkit.Must(t, err)
-			testkit.Must(t, command.Copy(t.Context(), m, "edge", nil))
+			testkit.Must(t, command.Copier.Copy(t.Context(), m, "edge", nil))
 		}
 		copyToEdge()
 		centre.user().expect(204, "DELETE", "/v2/stores/edge/"+id, "")

@@ -80,7 +80,7 @@ type node struct {
 	leases *registry.RecordCache
 	writes registry.Registry
 	source *origin.Parts
-	ops    *operations.Service
+	ops    *operations.Set
 	hasher *hashing.Service
 	cache  *cachestore.Store
 	client *cachestore.Level
@@ -156,7 +156,7 @@ func (n *node) start() {
 	testkit.Must(n.t, err)
 	n.ops, n.cache = svc, cache
 	n.client = cache.NewLevel("client", cache.NewLevel("zone", cache.NewLevel("home", n.source.Reader)))
-	n.reaper = &registry.Reaper{Uploads: n.writes, Deleter: svc, Log: slog.New(slog.DiscardHandler)}
+	n.reaper = &registry.Reaper{Uploads: n.writes, Deleter: svc.Deleter, Log: slog.New(slog.DiscardHandler)}
 }
 
 // These methods implement the cache interface of package operations.

@@ -58,7 +58,7 @@ func (w *system) convert(e *imageModel, disk []byte) {
 	m, err := w.registry.Get(ctx, e.id)
 	testkit.Must(w.t, err)
 	before := w.faults.triggeredCount()
-	if _, err := w.ops.Convert(ctx, m, nil); err != nil {
+	if _, err := w.ops.Copier.Convert(ctx, m, nil); err != nil {
 		w.requireFault("a conversion", before, err)
 	}
 	var got image.Image

@@ -120,7 +120,7 @@ func (w *system) upload(e *imageModel, b uploadBody) bool {
 	m, err := w.registry.Get(ctx, e.id)
 	testkit.Must(w.t, err)
 	before := w.faults.triggeredCount()
-	got, err := w.ops.Upload(ctx, operations.Upload{Image: m, Body: b.reader(cancel), Announced: b.declaredSize})
+	got, err := w.ops.Uploader.Upload(ctx, operations.Upload{Image: m, Body: b.reader(cancel), Announced: b.declaredSize})
 	complete := !b.endsWithError && (b.declaredSize < 0 || b.declaredSize == int64(len(b.data)))
 	switch {
 	case err == nil && e.status == image.Deleted:
@@ -146,7 +146,7 @@ func (w *system) uploadUnchecked(e *imageModel, b uploadBody) error {
 	defer cancel()
 	m, err := w.registry.Get(ctx, e.id)
 	if err == nil {
-		_, err = w.ops.Upload(ctx, operations.Upload{Image: m, Body: b.reader(cancel), Announced: b.declaredSize})
+		_, err = w.ops.Uploader.Upload(ctx, operations.Upload{Image: m, Body: b.reader(cancel), Announced: b.declaredSize})
 	}
 	return err
 }
@@ -242,7 +242,7 @@ func (w *system) download(e *imageModel, off, n int64, step int, leave int64) ([
 	if err != nil {
 		return nil, err
 	}
-	d, err := w.ops.Data(ctx, m)
+	d, err := w.ops.Downloader.Data(ctx, m)
 	if err != nil {
 		return nil, err
 	}
@@ -271,7 +271,7 @@ func (w *system) deleteImage(e *imageModel) {
 	m, err := w.registry.Get(ctx, e.id)
 	testkit.Must(w.t, err)
 	before := w.faults.triggeredCount()
-	if err = w.ops.Delete(ctx, m); err != nil {
+	if err = w.ops.Deleter.Delete(ctx, m); err != nil {
 		w.requireFault("a delete", before, err)
 		if _, err := w.registry.Get(ctx, e.id); err == nil {
 			return // the image was not deleted

@@ -56,7 +56,7 @@ func CheckImage(m image.Image, method Method) error {
 // destinations returns the stores that get the image, and the requested stores that can't get it. Without
 // an error, no stores mean that nothing is to be done.
 func (s *Service) destinations(r Request) (stores, refused []string, err error) {
-	all := s.cfg.Operations.Stores()
+	all := s.cfg.Stores
 	if !r.AllStores {
 		stores = slices.Clone(r.Stores)
 		if len(stores) == 0 {
@@ -115,5 +115,5 @@ func (s *Service) checkQuota(ctx context.Context, m image.Image, method Method) 
 	if method == GlanceDirect {
 		operation = quota.Import
 	}
-	return s.cfg.Operations.Quotas().Check(ctx, m.OwnerID(), operation, size)
+	return s.cfg.Quotas.Check(ctx, m.OwnerID(), operation, size)
 }

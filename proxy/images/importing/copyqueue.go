@@ -26,8 +26,8 @@ func (s *Service) rulesWant(ctx context.Context, m image.Image, store string) (b
 
 // jobStores returns the stores whose jobs this node may take.
 func (s *Service) jobStores() (ids []string) {
-	for _, st := range s.cfg.Operations.Stores().All() {
-		reaches := s.cfg.Operations.CanWrite([]string{st.ID})
+	for _, st := range s.cfg.Stores.All() {
+		reaches := s.cfg.Uploader.CanWrite([]string{st.ID})
 		//mutate:replace TestNodeTakesOnlyJobsThatItMayWrite s.isTenantStore(st.ID) => false
 		if st.ReadOnly || s.isTenantStore(st.ID) || !reaches && (st.Zone == "" || s.cfg.OwnTasks) {
 			continue

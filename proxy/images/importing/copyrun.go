@@ -165,7 +165,7 @@ func (r *copyRun) copy(ctx, limited context.Context) error {
 			return ctx.Err()
 		}
 	}
-	err := s.cfg.Operations.CopyImport(ctx, operations.Upload{Image: r.m, Store: store}, o)
+	err := s.cfg.Copier.CopyImport(ctx, operations.Upload{Image: r.m, Store: store}, o)
 	if errors.Is(err, operations.ErrHasIt) {
 		return nil
 	}
@@ -210,7 +210,7 @@ func (r *copyRun) isOutage(err error) bool {
 // involvesZones reports whether one of the stores, or a store of the image, has a zone.
 func (s *Service) involvesZones(m image.Image, stores []string) bool {
 	return slices.ContainsFunc(stores, s.hasZone) || slices.ContainsFunc(m.Locations, func(l image.Location) bool {
-		st := s.cfg.Operations.Stores().Of(l)
+		st := s.cfg.Stores.Of(l)
 		return st != nil && st.Zone != ""
 	})
 }

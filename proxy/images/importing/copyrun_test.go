@@ -188,7 +188,7 @@ func TestCopyOfRuleExceedsNoLimit(t *testing.T) {
 	s.quotas = quota.New(quota.Config{Registry: s.reg, Keystone: oneMebibyte{}})
 	s.configure = func(c *Config) { c.Rules = fixedRules{wants: true} }
 	n := s.start("n1")
-	m, err := n.cfg.Operations.Upload(t.Context(), operations.Upload{Image: n.queue(), Body: bytes.NewReader(make([]byte, 1<<20)), Announced: -1})
+	m, err := n.cfg.Uploader.Upload(t.Context(), operations.Upload{Image: n.queue(), Body: bytes.NewReader(make([]byte, 1<<20)), Announced: -1})
 	testkit.Must(t, err)
 	run := &copyRun{s: n.Service, job: registry.CopyJob{Store: "second", State: registry.CopyByRule}, m: m}
 	if err := run.copy(t.Context(), t.Context()); image.KindOf(err) != image.TooLarge {

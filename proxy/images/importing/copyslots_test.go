@@ -17,7 +17,7 @@ func TestSmallCopyEndsBeforeLargeOne(t *testing.T) {
 	s.configure = func(c *Config) { c.MaxParallel = 1 }
 	var writes atomic.Int64
 	n := s.startWith("n1", s.reg, func(b backends.Store) backends.Store { return notingStore{b, func() { writes.Add(1) }} })
-	large, err := n.cfg.Operations.Upload(t.Context(), operations.Upload{Image: n.queue(), Body: strings.NewReader(strings.Repeat(data, 10)), Announced: -1})
+	large, err := n.cfg.Uploader.Upload(t.Context(), operations.Upload{Image: n.queue(), Body: strings.NewReader(strings.Repeat(data, 10)), Announced: -1})
 	testkit.Must(t, err)
 	small, before := n.active(), writes.Load()
 

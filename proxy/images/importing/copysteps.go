@@ -73,7 +73,7 @@ func (s *Service) claimJob(ctx context.Context, q jobClaim) (run *claimedJob, er
 func (s *Service) othersTakeLastLocations(x *registry.Imports, store string, limit int) bool {
 	running := 0
 	for _, c := range x.Jobs {
-		if c.Store != store && c.Lease != "" && c.Due.After(x.Now) && len(s.cfg.Operations.Stores().In(*x.Image, c.Store)) == 0 {
+		if c.Store != store && c.Lease != "" && c.Due.After(x.Now) && len(s.cfg.Stores.In(*x.Image, c.Store)) == 0 {
 			running++
 		}
 	}
@@ -158,7 +158,7 @@ func (s *Service) recordCopy(ctx context.Context, c committedCopy) (image.Image,
 	if err := s.requireStores(ctx, store); err != nil {
 		return image.Image{}, err
 	}
-	return s.cfg.Operations.RecordCopy(ctx, c.Result, func(m *image.Image) error {
+	return s.cfg.Copier.RecordCopy(ctx, c.Result, func(m *image.Image) error {
 		// A request that has failed must get no further copies. A rule leaves the store to a Glance that writes it.
 		//mutate:false TestFailedRequestGetsNoLateCopy
 		if isListed(*m, importingProperty, store) != r.Requested {
@@ -179,7 +179,7 @@ func (s *Service) recordCopy(ctx context.Context, c committedCopy) (image.Image,
 // failed, and the node has not noticed that yet. If the job still exists, the copy begins again.
 func (s *Service) precedesConversion(r copyReport, now image.Image) bool {
 	return r.Job.State == registry.CopyRequested && now.Properties[lockProperty] != r.Lock &&
-		s.cfg.Operations.StoresDisk(now, []string{r.Job.Store})
+		s.cfg.Uploader.StoresDisk(now, []string{r.Job.Store})
 }
 
 // endJob runs settle in a transaction.
@@ -227,7 +227,7 @@ func (s *Service) settle(x *registry.Imports, r copyReport) (failed bool) {
 	switch {
 	case c.State == registry.CopyByRule && (r.Outcome == copyComplete || r.Outcome == copyUnwanted):
 		x.RemoveJob(c.Store)
-	case r.Outcome == copyComplete && isListed(*x.Image, importingProperty, c.Store) && len(s.cfg.Operations.Stores().In(*x.Image, c.Store)) == 0:
+	case r.Outcome == copyComplete && isListed(*x.Image, importingProperty, c.Store) && len(s.cfg.Stores.In(*x.Image, c.Store)) == 0:
 		// Somebody has removed the new copy, and a further request wants it again.
 	case r.Outcome == copyComplete:
 		c.State = registry.CopyDone

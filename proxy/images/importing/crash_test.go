@@ -246,7 +246,7 @@ func crashAt(t *testing.T, step int, lost bool, run func(*testNode, image.Image)
 	n2 := s.start("n2")
 	s.checkTasksEnd(m.ID)
 	s.reg.ExpireUploadLeases()
-	r := registry.Reaper{Uploads: s.reg, Deleter: n2.cfg.Operations, Log: n2.cfg.Log}
+	r := registry.Reaper{Uploads: s.reg, Deleter: n2.cfg.Deleter, Log: n2.cfg.Log}
 	_, rerr := r.RunOnce(t.Context())
 	testkit.Must(t, rerr)
 	s.reg.PassDays()

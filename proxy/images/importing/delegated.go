@@ -65,7 +65,7 @@ func (s *Service) requireStores(ctx context.Context, stores ...string) error {
 	}
 	for _, id := range stores {
 		//mutate:replace TestDelegateNeedsTheStore st == nil || st.ID != id => st == nil && false
-		if st := s.cfg.Operations.Stores().Find(ctx, image.LocationIn(id, "")); st == nil || st.ID != id {
+		if st := s.cfg.Stores.Find(ctx, image.LocationIn(id, "")); st == nil || st.ID != id {
 			return fmt.Errorf("this node does not know the store %.64q", id)
 		}
 	}

@@ -47,10 +47,10 @@ func (s *Service) end(parent context.Context, j *job, cause error) {
 	} else {
 		log.Info("imported an image", "stores", e.p.stores)
 		if e.p.method == GlanceDirect { // staged data became a location without its access rights
-			s.cfg.Operations.Share(ctx, m)
+			s.cfg.Locations.Share(ctx, m)
 		}
 	}
-	s.cfg.Operations.DeleteRemoved(ctx, m, e.removed)
+	s.cfg.Deleter.DeleteRemoved(ctx, m, e.removed)
 }
 
 // ending is the last transaction of a task.
@@ -83,11 +83,11 @@ func (e *ending) findNeededCopies(parent context.Context) {
 	for _, store := range e.p.stores {
 		e.wanted[store] = isWanted(store)
 		//mutate:replace TestFailureRemovesNoCopyThatOthersWant && !e.wanted[store] =>
-		//mutate:replace TestFailureRemovesNoCopyThatOthersWant e.cfg.Operations.CheckUnused(ctx, m, store) == nil => true
-		e.unneeded[store] = e.failed && e.p.method == CopyImage && !e.wanted[store] && e.cfg.Operations.CheckUnused(ctx, m, store) == nil
+		//mutate:replace TestFailureRemovesNoCopyThatOthersWant e.cfg.Deleter.CheckUnused(ctx, m, store) == nil => true
+		e.unneeded[store] = e.failed && e.p.method == CopyImage && !e.wanted[store] && e.cfg.Deleter.CheckUnused(ctx, m, store) == nil
 	}
 	for _, l := range m.Locations { // one of them may be the staged data
-		if st := e.cfg.Operations.Stores().Of(l); st != nil && e.p.method == GlanceDirect && !slices.Contains(e.p.stores, st.ID) {
+		if st := e.cfg.Stores.Of(l); st != nil && e.p.method == GlanceDirect && !slices.Contains(e.p.stores, st.ID) {
 			e.unneeded[st.ID] = !isWanted(st.ID)
 		}
 	}
@@ -194,7 +194,7 @@ func (e *ending) revertImage(x *registry.Imports) error {
 // locationsWithout returns the locations except the unneeded ones in the selected stores.
 func (e *ending) locationsWithout(m *image.Image, selects func(store string) bool) []image.Location {
 	return slices.DeleteFunc(slices.Clone(m.Locations), func(l image.Location) bool {
-		st := e.cfg.Operations.Stores().Of(l)
+		st := e.cfg.Stores.Of(l)
 		return st != nil && e.unneeded[st.ID] && selects(st.ID)
 	})
 }

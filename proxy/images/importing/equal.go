@@ -17,7 +17,7 @@ import (
 func (s *Service) sharesTask(r Request) bool {
 	//mutate:replace TestTokenServesOnlyItsOwnRequest s.isTenantStore(st.ID) => false
 	needsToken := func(st origin.Store) bool { return s.isTenantStore(st.ID) }
-	return r.Method == CopyImage && r.IgnoresTask && !slices.ContainsFunc(s.cfg.Operations.Stores().Known(), needsToken)
+	return r.Method == CopyImage && r.IgnoresTask && !slices.ContainsFunc(s.cfg.Stores.Known(), needsToken)
 }
 
 // openCopy is the request of a running task.

@@ -35,7 +35,7 @@ func (s *Service) execute(ctx context.Context, j *job) error {
 	}
 	//mutate:false TestLostStagedDataFailsTheImport
 	if m.Status == image.Importing { // its locations come from the staging, or from an earlier attempt
-		if err := s.cfg.Operations.CheckPresent(ctx, m); s.isSiteAway(j, m, nil, err) {
+		if err := s.cfg.Uploader.CheckPresent(ctx, m); s.isSiteAway(j, m, nil, err) {
 			return s.waitForSite(ctx, j)
 		} else if err != nil {
 			return err
@@ -83,7 +83,7 @@ func (s *Service) obtainData(ctx context.Context, j *job, p parameters) (err err
 			return err
 		}
 	}
-	isFar := func(store string) bool { return !s.cfg.Operations.CanWrite([]string{store}) }
+	isFar := func(store string) bool { return !s.cfg.Uploader.CanWrite([]string{store}) }
 	near := slices.DeleteFunc(slices.Clone(p.stores), isFar)
 	far := slices.DeleteFunc(slices.Clone(p.stores), func(store string) bool { return !isFar(store) })
 	var failed error
@@ -132,7 +132,7 @@ func (s *Service) copyAsDisk(ctx context.Context, j *job, stores []string) error
 		return err
 	}
 	j.copied.Store(0) // an earlier try has left no data
-	obstacle := s.cfg.Operations.CopyAsDisk(ctx, operations.Upload{Image: m, Token: j.token}, stores, operations.CopyOptions{
+	obstacle := s.cfg.Copier.CopyAsDisk(ctx, operations.Upload{Image: m, Token: j.token}, stores, operations.CopyOptions{
 		Progress: j.progress,
 		Change: func(m *image.Image) error {
 			//mutate:false TestConversionNeedsLockAndWaitsForSite
@@ -158,7 +158,7 @@ func (s *Service) copyAsDisk(ctx context.Context, j *job, stores []string) error
 		return err
 	}
 	j.triedDisk = true
-	s.cfg.Operations.NoteObstacle(ctx, m.ID, obstacle)
+	s.cfg.Copier.NoteObstacle(ctx, m.ID, obstacle)
 	return nil
 }
 
@@ -187,11 +187,11 @@ func (s *Service) renameStaged(ctx context.Context, j *job, p parameters) error 
 	}
 	m, err := s.loadImage(ctx, j)
 	for _, l := range m.Locations {
-		store := s.cfg.Operations.Stores().NameOf(l)
-		if !slices.Contains(p.stores, store) || !s.cfg.Operations.NeedsRename(m, l) {
+		store := s.cfg.Stores.NameOf(l)
+		if !slices.Contains(p.stores, store) || !s.cfg.Copier.NeedsRename(m, l) {
 			continue
 		}
-		if err := s.cfg.Operations.Rename(ctx, m, l, nil); err != nil && ctx.Err() == nil {
+		if err := s.cfg.Copier.Rename(ctx, m, l, nil); err != nil && ctx.Err() == nil {
 			s.cfg.Log.Warn("imported data keeps a random name: run glimpse store rename", "image", m.ID, "store", store, "error", err)
 		}
 	}
@@ -233,7 +233,7 @@ func (s *Service) tryStore(ctx context.Context, j *job, p parameters, store stri
 func (s *Service) isUploadOver(err error, stores ...string) bool {
 	return image.KindOf(err) == image.Gone && !errors.Is(err, errTakenOver) &&
 		!slices.ContainsFunc(stores, func(id string) bool {
-			st := s.cfg.Operations.Stores().ByID(id)
+			st := s.cfg.Stores.ByID(id)
 			return st != nil && st.ReadOnly
 		})
 }
@@ -258,7 +258,7 @@ func (s *Service) missingStores(m image.Image, p parameters) []string {
 	if isRaw(m) {
 		return p.stores
 	}
-	return slices.DeleteFunc(slices.Clone(p.stores), func(id string) bool { return len(s.cfg.Operations.Stores().In(m, id)) > 0 })
+	return slices.DeleteFunc(slices.Clone(p.stores), func(id string) bool { return len(s.cfg.Stores.In(m, id)) > 0 })
 }
 
 // isRaw reports whether the image has only staged data that must still be converted or verified: it has no hash yet.
@@ -284,7 +284,7 @@ func (s *Service) addStore(ctx context.Context, j *job, p parameters, store stri
 	if m.Size != nil {
 		j.sizes.Store(store, *m.Size)
 	}
-	err = s.cfg.Operations.CopyImport(ctx, operations.Upload{Image: m, Store: store, Token: j.token}, operations.CopyOptions{
+	err = s.cfg.Copier.CopyImport(ctx, operations.Upload{Image: m, Store: store, Token: j.token}, operations.CopyOptions{
 		Progress: j.progress,
 		Change:   func(m *image.Image) error { removeImporting(m, store); return nil },
 	})
@@ -329,10 +329,10 @@ func (s *Service) importData(ctx context.Context, j *job, p parameters, m image.
 	u.Expected = d.Expected
 	// An image of another region has no data if it points to volumes.
 	u.MustBeWhole = d.MustBeWhole || p.method == WebDownload || p.method == GlanceDownload && d.Size != 0
-	body, write := &countingBody{ReadCloser: d.Body, job: j}, s.cfg.Operations.ImportDisk
+	body, write := &countingBody{ReadCloser: d.Body, job: j}, s.cfg.Copier.ImportDisk
 	if d.Body != nil {
 		defer body.Close()
-		u.Body, u.Interrupt, write = body, func() { _ = body.ReadCloser.Close() }, s.cfg.Operations.Import
+		u.Body, u.Interrupt, write = body, func() { _ = body.ReadCloser.Close() }, s.cfg.Uploader.Import
 	}
 	_, err = write(ctx, u, func(stored *image.Image, a registry.Activation) error {
 		if stored.Properties[lockProperty] != j.ID {
@@ -359,7 +359,7 @@ func (s *Service) importData(ctx context.Context, j *job, p parameters, m image.
 		return sourceError{err}
 	}
 	if err == nil {
-		s.cfg.Operations.DeleteRemoved(ctx, m, m.Locations)
+		s.cfg.Deleter.DeleteRemoved(ctx, m, m.Locations)
 	}
 	return err
 }
@@ -395,10 +395,10 @@ func (s *Service) open(ctx context.Context, j *job, p parameters, d plugins.Data
 			d.Expected = ""
 		}
 		//mutate:replace TestExpectedHashIsCheckedOnEveryWay d.Expected == "" && =>
-		if d.Expected == "" && !s.cfg.Plugins.NeedsData() && s.cfg.Operations.StoresDisk(m, p.stores) {
+		if d.Expected == "" && !s.cfg.Plugins.NeedsData() && s.cfg.Uploader.StoresDisk(m, p.stores) {
 			break
 		}
-		d.Body, d.Size, err = s.cfg.Operations.OpenVerified(ctx, m)
+		d.Body, d.Size, err = s.cfg.Copier.OpenVerified(ctx, m)
 	case WebDownload:
 		d.Body, d.Size, err = s.cfg.Fetcher.OpenExpecting(ctx, p.uri, d.Expected)
 	case GlanceDownload:

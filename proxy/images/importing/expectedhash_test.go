@@ -52,7 +52,7 @@ func uploadOf(m image.Image, file string) operations.Upload {
 // waysOfArrival give a file to an image that expects a hash. They return the text of the error, or "".
 var waysOfArrival = map[string]func(n *testNode, m image.Image, file, hash string) string{
 	"upload": func(n *testNode, m image.Image, file, hash string) string {
-		if _, err := n.cfg.Operations.Upload(n.site.t.Context(), uploadOf(n.site.expect(m, hash), file)); err != nil {
+		if _, err := n.cfg.Uploader.Upload(n.site.t.Context(), uploadOf(n.site.expect(m, hash), file)); err != nil {
 			return err.Error()
 		}
 		return ""

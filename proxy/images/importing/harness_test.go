@@ -157,7 +157,9 @@ func (s *site) startWith(id string, reg registry.Registry, access func(backends.
 	})
 	testkit.Must(t, err)
 	c := Config{
-		Registry: reg, Operations: ops, Methods: []Method{GlanceDirect, WebDownload, CopyImage, GlanceDownload}, Fetcher: s.web, Remote: regions{s.web}, Plugins: s.plugins,
+		Registry: reg, Uploader: ops.Uploader, Copier: ops.Copier,
+		Locations: ops.Locations, Deleter: ops.Deleter, Stores: stores, Quotas: s.quotas,
+		Methods: []Method{GlanceDirect, WebDownload, CopyImage, GlanceDownload}, Fetcher: s.web, Remote: regions{s.web}, Plugins: s.plugins,
 		Limits: image.DefaultLimits(), NodeID: id, StageHost: "http://" + id, MaxParallel: 2, MaxParallelStores: 2, LeaseRenew: 10 * time.Millisecond, Poll: 5 * time.Millisecond,
 	}
 	if s.configure != nil {
@@ -219,7 +221,7 @@ func (s *site) get(id string) image.Image {
 func (s *site) checkObjects(n *testNode, want map[string]int) {
 	s.t.Helper()
 	testkit.WaitUntil(s.t, "the node is idle", func() bool { return n.Running() == 0 })
-	r := registry.Reaper{Uploads: s.reg, Deleter: n.cfg.Operations, Log: n.cfg.Log}
+	r := registry.Reaper{Uploads: s.reg, Deleter: n.cfg.Deleter, Log: n.cfg.Log}
 	_, err := r.RunOnce(s.t.Context())
 	testkit.Must(s.t, err)
 	for id, store := range s.stores {

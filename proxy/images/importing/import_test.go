@@ -385,7 +385,7 @@ func TestDeletionDuringImportLeavesNoData(t *testing.T) {
 	s := newSite(t)
 	n := s.start("n1")
 	staged := n.stage(data)
-	testkit.Must(t, n.cfg.Operations.Delete(t.Context(), staged))
+	testkit.Must(t, n.cfg.Deleter.Delete(t.Context(), staged))
 	if s.stores["main"].Len() != 0 {
 		t.Error("the staged data of a deleted image is left")
 	}
@@ -393,7 +393,7 @@ func TestDeletionDuringImportLeavesNoData(t *testing.T) {
 	m := n.queue()
 	id := n.start(Request{Image: m, Method: WebDownload, URI: "http://a/b", MustSucceed: true}).ID
 	<-s.web.reached
-	testkit.Must(t, n.cfg.Operations.Delete(t.Context(), m))
+	testkit.Must(t, n.cfg.Deleter.Delete(t.Context(), m))
 	close(s.web.blocked)
 	if task := s.wait(id); task.Status != registry.TaskFailure {
 		t.Errorf("got %#v", task)
@@ -410,7 +410,7 @@ func TestDeletionInterruptsPlugins(t *testing.T) {
 	m := n.queue()
 	id := n.start(Request{Image: m, Method: WebDownload, URI: "http://a/b", MustSucceed: true}).ID
 	<-s.web.reached
-	testkit.Must(t, n.cfg.Operations.Delete(t.Context(), m))
+	testkit.Must(t, n.cfg.Deleter.Delete(t.Context(), m))
 	if task := s.wait(id); task.Message != errDeleted.Msg {
 		t.Errorf("got %#v", task)
 	}

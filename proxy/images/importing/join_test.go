@@ -19,7 +19,7 @@ import (
 // active returns an image in the store main.
 func (n *testNode) active() image.Image {
 	n.site.t.Helper()
-	m, err := n.cfg.Operations.Upload(n.site.t.Context(), operations.Upload{Image: n.queue(), Body: strings.NewReader(data), Announced: -1})
+	m, err := n.cfg.Uploader.Upload(n.site.t.Context(), operations.Upload{Image: n.queue(), Body: strings.NewReader(data), Announced: -1})
 	testkit.Must(n.site.t, err)
 	return m
 }
@@ -284,7 +284,7 @@ func TestRequestsConvertAnImageOnce(t *testing.T) {
 	s.raw = "second"
 	n1, n2 := s.start("n1"), s.start("n2")
 	m := n1.queue()
-	m, err := n1.cfg.Operations.Upload(t.Context(), operations.Upload{Image: m, Body: strings.NewReader(n1.makeQcow2(m)), Announced: -1})
+	m, err := n1.cfg.Uploader.Upload(t.Context(), operations.Upload{Image: m, Body: strings.NewReader(n1.makeQcow2(m)), Announced: -1})
 	testkit.Must(t, err)
 	s.stores["second"].held.Store(true)
 	first := n1.copyTo(m, "second")

@@ -56,7 +56,7 @@ func (s *Service) inspectLock(ctx context.Context, r lockQuery) (l lockState, er
 			return nil
 		}
 		for _, c := range x.Jobs {
-			hasCopy := len(s.cfg.Operations.Stores().In(*x.Image, c.Store)) > 0
+			hasCopy := len(s.cfg.Stores.In(*x.Image, c.Store)) > 0
 			//mutate:false TestFailureRemovesNoCopyThatALaterRequestHasFound
 			if hasCopy && (r.AllStores || slices.Contains(r.Stores, c.Store)) {
 				c.Task = registry.SeveralTasks

@@ -17,7 +17,7 @@ func TestImportedDataHasGlancesName(t *testing.T) {
 	n := s.start("n1")
 	stage := func(m image.Image, file string, unchecked bool) image.Image {
 		u := operations.Upload{Image: m, Body: strings.NewReader(file), Announced: -1}
-		_, err := n.cfg.Operations.Stage(t.Context(), operations.Staging{Upload: u, Unchecked: unchecked})
+		_, err := n.cfg.Uploader.Stage(t.Context(), operations.Staging{Upload: u, Unchecked: unchecked})
 		testkit.Must(t, err)
 		return m
 	}

@@ -40,7 +40,7 @@ func (s *Service) executeForHistory(ctx context.Context, j *job, cancel context.
 func (s *Service) outcomeOfCopy(ctx context.Context, m image.Image, err error) string {
 	outcome := outcomeOf(ctx, err)
 	isSource := !operations.IsWriteError(err) && !errors.As(err, new(*registry.DatabaseOutage))
-	if outcome == history.Failed && isSource && s.cfg.Operations.Stores().IsUsers(m) {
+	if outcome == history.Failed && isSource && s.cfg.Stores.IsUsers(m) {
 		return history.Refused
 	}
 	return outcome

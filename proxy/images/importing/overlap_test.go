@@ -33,7 +33,7 @@ func TestConversionDuringAnotherCopy(t *testing.T) {
 			s.raw = "second"
 			n1, n2 := s.start("n1"), s.start("n2")
 			m := n1.queue()
-			m, err := n1.cfg.Operations.Upload(t.Context(), operations.Upload{Image: m, Body: strings.NewReader(n1.makeQcow2(m)), Announced: -1})
+			m, err := n1.cfg.Uploader.Upload(t.Context(), operations.Upload{Image: m, Body: strings.NewReader(n1.makeQcow2(m)), Announced: -1})
 			testkit.Must(t, err)
 			tasks := map[string]string{}
 			for _, r := range []struct {

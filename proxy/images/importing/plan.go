@@ -159,7 +159,7 @@ func (pl planner) inspect(store string) (has bool, failure string) {
 	x := pl.x
 	c, waits := x.Job(store), isListed(*x.Image, importingProperty, store)
 	switch {
-	case len(pl.cfg.Operations.Stores().In(*x.Image, store)) > 0:
+	case len(pl.cfg.Stores.In(*x.Image, store)) > 0:
 		if c != nil && c.State == registry.CopyPlanned {
 			c.State, c.Copied = registry.CopyDone, pl.j.written(store)
 		}
@@ -208,7 +208,7 @@ func (pl planner) needsConversion(missing []string) bool {
 		c := pl.x.Job(store)
 		return c != nil && (c.State == registry.CopyRequested || c.State == registry.CopyPlanned)
 	})
-	return pl.p.method == CopyImage && !pl.j.triedDisk && pl.cfg.Operations.StoresDisk(*pl.x.Image, untried)
+	return pl.p.method == CopyImage && !pl.j.triedDisk && pl.cfg.Uploader.StoresDisk(*pl.x.Image, untried)
 }
 
 // awaitConversion lets one task at a time convert the image: the one with the lock. A parked task gives its lock away.
@@ -259,7 +259,7 @@ func (pl planner) request(store string) registry.CopyState {
 			c.Stalled, c.Failure = x.Now, noNodeInZone
 		}
 		switch {
-		case !pl.cfg.Operations.CanWrite([]string{store}):
+		case !pl.cfg.Uploader.CanWrite([]string{store}):
 		case j.hasSlot && pl.p.method == CopyImage, pl.copySlots.CanTake(j.Owner):
 			c.Node = pl.cfg.NodeID
 		default: // until a node reports progress

@@ -78,7 +78,7 @@ func TestFailedCopyDoesNotConvertTheImage(t *testing.T) {
 	s.raw = "second"
 	n := s.start("n1")
 	m := n.queue()
-	m, err := n.cfg.Operations.Upload(t.Context(), operations.Upload{Image: m, Body: strings.NewReader(n.makeQcow2(m)), Announced: -1})
+	m, err := n.cfg.Uploader.Upload(t.Context(), operations.Upload{Image: m, Body: strings.NewReader(n.makeQcow2(m)), Announced: -1})
 	testkit.Must(t, err)
 	copyImage := func() (registry.Task, image.Image) {
 		task := s.wait(n.start(Request{Image: s.get(m.ID), Method: CopyImage, Stores: []string{"second", "third"}, MustSucceed: true}).ID)
@@ -142,7 +142,7 @@ func TestLateCopyDoesNotPreventConversion(t *testing.T) {
 		run()
 	}}, func(s backends.Store) backends.Store { return s })
 	m = n.queue()
-	_, err := n.cfg.Operations.Upload(t.Context(), operations.Upload{Image: m, Body: strings.NewReader(n.makeQcow2(m)), Announced: -1})
+	_, err := n.cfg.Uploader.Upload(t.Context(), operations.Upload{Image: m, Body: strings.NewReader(n.makeQcow2(m)), Announced: -1})
 	testkit.Must(t, err)
 	s.stores["third"].broken.Store(true)
 	s.checkStatus(registry.TaskFailure, n.copyTo(m, "second", "third"))
@@ -193,7 +193,7 @@ func TestDiskInPartsWaitsForItsFile(t *testing.T) {
 		complete.Store(true)
 		return 0, io.EOF
 	})
-	m, err := n.cfg.Operations.Upload(t.Context(), operations.Upload{Image: m, Body: io.MultiReader(strings.NewReader(file), end), Announced: int64(len(file))})
+	m, err := n.cfg.Uploader.Upload(t.Context(), operations.Upload{Image: m, Body: io.MultiReader(strings.NewReader(file), end), Announced: int64(len(file))})
 	if err != nil || *m.DiskFormat != "raw" {
 		t.Errorf("%+v, %v", m, err)
 	}

@@ -67,14 +67,17 @@ type given []func(*scene)
 func newScenes(t *testing.T) func(given) *scene {
 	n := newSite(t).start("n1")
 	n.stop()
-	stores := n.cfg.Operations.Stores().All()
+	stores := n.cfg.Stores.All()
 	return func(changes given) *scene {
 		m := &image.Image{ID: "image", Status: image.Active, Properties: map[string]string{lockProperty: "a", importingProperty: "second"}}
 		m.DiskFormat, m.ContainerFormat, m.Size = new("qcow2"), new("bare"), new(int64(1))
 		now := time.Now()
 		s := &scene{x: &registry.Imports{Image: m, Now: now, LeaseEnd: now.Add(time.Minute)}}
 		s.db = &sceneRegistry{x: s.x}
-		s.Service = New(Config{Registry: s.db, Operations: n.cfg.Operations, NodeID: "n1", Limits: image.DefaultLimits()})
+		s.Service = New(Config{
+			Registry: s.db, NodeID: "n1", Limits: image.DefaultLimits(), Stores: n.cfg.Stores, Quotas: n.cfg.Quotas,
+			Uploader: n.cfg.Uploader, Copier: n.cfg.Copier, Locations: n.cfg.Locations, Deleter: n.cfg.Deleter,
+		})
 		for _, st := range stores {
 			*s.store(st.ID) = st
 		}
@@ -91,7 +94,7 @@ func newScenes(t *testing.T) func(given) *scene {
 	}
 }
 
-func (s *scene) store(id string) *origin.Store { return s.cfg.Operations.Stores().ByID(id) }
+func (s *scene) store(id string) *origin.Store { return s.cfg.Stores.ByID(id) }
 
 func (s *scene) addTask(id, lease string, stores ...string) *registry.ImportTask {
 	t := &registry.ImportTask{TaskRun: s.newJob(Request{Method: CopyImage, MustSucceed: true}, stores).TaskRun, Due: s.x.LeaseEnd}

@@ -10,9 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"glimpse/proxy/access/quota"
 	"glimpse/proxy/images/importing/plugins"
 	"glimpse/proxy/images/importing/remote"
 	"glimpse/proxy/images/operations"
+	"glimpse/proxy/images/origin"
 	"glimpse/proxy/reports/history"
 	"glimpse/registry"
 	"glimpse/registry/base/pause"
@@ -64,16 +66,21 @@ type TaskOptions struct {
 
 // Config configures a Service.
 type Config struct {
-	Registry   Registry
-	Delegate   *delegate.Service // may be nil
-	History    *history.Log      // may be nil
-	Operations *operations.Service
-	Methods    []Method     // enabled methods
-	Fetcher    Fetcher      // for WebDownload
-	Remote     RemoteSource // for GlanceDownload
-	Plugins    Plugins
-	Limits     image.Limits
-	NodeID     string
+	Registry  Registry
+	Delegate  *delegate.Service // may be nil
+	History   *history.Log      // may be nil
+	Uploader  *operations.Uploader
+	Copier    *operations.Copier
+	Locations *operations.Locations
+	Deleter   *operations.Deleter
+	Stores    *origin.Stores
+	Quotas    *quota.Service // nil: no quotas
+	Methods   []Method       // enabled methods
+	Fetcher   Fetcher        // for WebDownload
+	Remote    RemoteSource   // for GlanceDownload
+	Plugins   Plugins
+	Limits    image.Limits
+	NodeID    string
 	// StageHost is the address of this cluster for a Glance on the same database; "": unknown.
 	StageHost  string
 	LeaseRenew time.Duration // time between two renewals of a lease; 0: 20 s
@@ -155,7 +162,7 @@ func (s *Service) Stage(ctx context.Context, u operations.Upload) (image.Image, 
 	if !slices.Contains(s.cfg.Methods, GlanceDirect) {
 		return image.Image{}, image.Errorf(image.NotFound, "'glance-direct' method is not available at this site.")
 	}
-	return s.cfg.Operations.Stage(ctx, operations.Staging{Upload: u, Host: s.cfg.StageHost, Unchecked: s.cfg.Plugins.NeedsData()})
+	return s.cfg.Uploader.Stage(ctx, operations.Staging{Upload: u, Host: s.cfg.StageHost, Unchecked: s.cfg.Plugins.NeedsData()})
 }
 
 // StageHost returns the address of the Glance that has the staged data of an image, or "". The import and the
@@ -205,8 +212,8 @@ func (s *Service) Register(drain, cut context.Context, r *periodic.Runner) (run 
 
 // pollInterval is shorter in the zone of a store: guests wait for the copies that other nodes have accepted.
 func (s *Service) pollInterval() time.Duration {
-	for _, st := range s.cfg.Operations.Stores().All() {
-		if st.Zone != "" && s.cfg.Operations.CanWrite([]string{st.ID}) {
+	for _, st := range s.cfg.Stores.All() {
+		if st.Zone != "" && s.cfg.Uploader.CanWrite([]string{st.ID}) {
 			return s.cfg.Poll / 5
 		}
 	}

@@ -27,12 +27,12 @@ type standIn struct {
 }
 
 func (s *Service) hasZone(store string) bool {
-	st := s.cfg.Operations.Stores().ByID(store)
+	st := s.cfg.Stores.ByID(store)
 	return st != nil && st.Zone != ""
 }
 
 func (s *Service) isTenantStore(store string) bool {
-	st := s.cfg.Operations.Stores().ByID(store)
+	st := s.cfg.Stores.ByID(store)
 	if st == nil {
 		return false
 	}
@@ -42,7 +42,7 @@ func (s *Service) isTenantStore(store string) bool {
 
 // isAbsent reports whether a store belongs to another zone, in which no node takes its jobs.
 func (s *Service) isAbsent(ctx context.Context, store string) (bool, error) {
-	if !s.hasZone(store) || s.cfg.Operations.CanWrite([]string{store}) {
+	if !s.hasZone(store) || s.cfg.Uploader.CanWrite([]string{store}) {
 		return false, nil
 	}
 	workers, err := s.cfg.Registry.StoreWorkers(ctx, store)
@@ -51,7 +51,7 @@ func (s *Service) isAbsent(ctx context.Context, store string) (bool, error) {
 
 // takesJobs reports whether this node should claim the jobs for a store of its configuration. It does not wait for the store.
 func (s *Service) takesJobs(ctx, running context.Context, store string) (bool, error) {
-	if s.cfg.Operations.CanWrite([]string{store}) {
+	if s.cfg.Uploader.CanWrite([]string{store}) {
 		return true, nil
 	}
 	absent, err := s.isAbsent(ctx, store)
@@ -78,7 +78,7 @@ func (s *Service) isRecent(probe time.Time) bool {
 func (s *Service) probe(ctx context.Context, store string) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	answers := s.cfg.Operations.Answers(ctx, store)
+	answers := s.cfg.Uploader.Answers(ctx, store)
 	s.standIns.Lock()
 	defer s.standIns.Unlock()
 	known, now := s.standIns.stores[store], time.Now()

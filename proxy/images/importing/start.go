@@ -93,8 +93,8 @@ func (s *Service) tryImport(ctx context.Context, r Request) (registry.Task, erro
 	if r.Method == GlanceDirect {
 		return s.importStaged(ctx, j, m, lock.apply)
 	}
-	if r.Method == CopyImage && (j.Node == "" || s.cfg.Operations.StoresDisk(m, stores)) { // only jobs read through the cache
-		reader, err := s.cfg.Operations.FindReader(ctx, m)
+	if r.Method == CopyImage && (j.Node == "" || s.cfg.Uploader.StoresDisk(m, stores)) { // only jobs read through the cache
+		reader, err := s.cfg.Uploader.FindReader(ctx, m)
 		if err != nil {
 			return registry.Task{}, err
 		}
@@ -122,7 +122,7 @@ func (s *Service) findStores(ctx context.Context, r Request) {
 		all = append(all, image.LocationIn(store, ""))
 	}
 	for _, l := range all {
-		if s.cfg.Operations.Stores().Find(ctx, l) == nil {
+		if s.cfg.Stores.Find(ctx, l) == nil {
 			return
 		}
 	}
@@ -195,7 +195,7 @@ func (s *Service) importStaged(ctx context.Context, j *job, m image.Image, lock 
 		return registry.Task{}, err
 	}
 	// Otherwise the task looks for the object, on a node that can reach it, and fails without it.
-	present, err := s.cfg.Operations.IsStagedPresent(ctx, up)
+	present, err := s.cfg.Uploader.IsStagedPresent(ctx, up)
 	if err != nil {
 		return registry.Task{}, err
 	}
@@ -204,7 +204,7 @@ func (s *Service) importStaged(ctx context.Context, j *job, m image.Image, lock 
 	writes := after.rewrite || len(rest) > 0
 	j.Staged, j.NeedsToken = up.Token, writes && s.needsToken(m, p.stores, after.rewrite)
 	//mutate:replace TestLostStagedDataFailsTheImport present && =>
-	complete := present && !writes && !s.cfg.Operations.NeedsRename(m, up.Location())
+	complete := present && !writes && !s.cfg.Copier.NeedsRename(m, up.Location())
 	if complete {
 		s.succeed(j)
 	} else if s.hasZone(up.Store) {
@@ -270,7 +270,7 @@ func (s *Service) prepareStaged(ctx context.Context, j *job, m image.Image, up r
 		return p, err
 	}
 	p.changed = changed.Image
-	virtual, final, err := s.cfg.Operations.CheckStaged(p.changed, up, stores)
+	virtual, final, err := s.cfg.Uploader.CheckStaged(p.changed, up, stores)
 	p.virtual, p.rewrite = virtual, !final
 	return p, err
 }
@@ -280,7 +280,7 @@ func (s *Service) startTask(ctx context.Context, j *job, fn func(*image.Image, r
 	if j.Status.Ended() {
 		run, m, err := s.storeTask(ctx, j, false, fn)
 		if err == nil {
-			s.cfg.Operations.Share(ctx, m)
+			s.cfg.Locations.Share(ctx, m)
 			s.cfg.Observe(j.parameters().method, true, time.Since(j.began))
 		}
 		return run.Task, err

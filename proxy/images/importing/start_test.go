@@ -102,7 +102,7 @@ func TestConversionNeedsLockAndWaitsForSite(t *testing.T) {
 	n.stop()
 	m := n.queue()
 	file := n.makeQcow2(m)
-	m, err := n.cfg.Operations.Upload(t.Context(), operations.Upload{Image: s.get(m.ID), Body: strings.NewReader(file), Announced: -1})
+	m, err := n.cfg.Uploader.Upload(t.Context(), operations.Upload{Image: s.get(m.ID), Body: strings.NewReader(file), Announced: -1})
 	testkit.Must(t, err)
 	j := n.newJob(Request{Image: m, Method: CopyImage}, []string{"second"})
 	j.CreatedAt = time.Now()

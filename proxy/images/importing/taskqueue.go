@@ -19,7 +19,7 @@ const unclaimedLimit = 24 * time.Hour
 // zone. But unless the task is urgent, its download is left to a node that needs no WAN for one of its stores.
 func (s *Service) canRun(t registry.TaskRun, urgent bool) bool {
 	stores := parametersOf(t.Task).stores
-	writes := func(store string) bool { return s.cfg.Operations.CanWrite([]string{store}) }
+	writes := func(store string) bool { return s.cfg.Uploader.CanWrite([]string{store}) }
 	return (urgent || isLight(t) || slices.ContainsFunc(stores, writes)) &&
 		!slices.ContainsFunc(stores, func(store string) bool { return !writes(store) && !s.hasZone(store) })
 }

@@ -260,7 +260,7 @@ func TestCopyBetweenZonesReadsThroughTheCache(t *testing.T) {
 	n, site := s.start("main"), s.start("second")
 	m := n.active()
 	s.checkStatus(registry.TaskSuccess, site.copyTo(m, "second"))
-	testkit.Must(t, site.cfg.Operations.DeleteFromStore(t.Context(), m, "second"))
+	testkit.Must(t, site.cfg.Deleter.DeleteFromStore(t.Context(), m, "second"))
 	before := s.stores["main"].read.Load()
 	s.checkStatus(registry.TaskSuccess, site.copyTo(m, "second"))
 	if got := s.stores["main"].read.Load(); got != before {

@@ -16,10 +16,10 @@ import (
 const searchTime = 5 * time.Second
 
 // Assign implements registry.Assigner.
-func (s *Service) Assign(ctx context.Context, waiting []registry.Upload, access registry.StoreAccess) (int, error) {
+func (s *Deleter) Assign(ctx context.Context, waiting []registry.Upload, access registry.StoreAccess) (int, error) {
 	search, cancel := context.WithTimeout(ctx, searchTime)
 	defer cancel()
-	nodes := sync.OnceValues(func() ([]registry.NodeRow, error) { return s.cfg.Registry.LiveNodes(ctx) })
+	nodes := sync.OnceValues(func() ([]registry.NodeRow, error) { return s.registry.LiveNodes(ctx) })
 	assigned := 0
 	for _, up := range waiting {
 		next, err := s.withCurrentStore(up, nodes)
@@ -28,12 +28,12 @@ func (s *Service) Assign(ctx context.Context, waiting []registry.Upload, access 
 		}
 		if up.Node == registry.UnknownNode && slices.Contains(access.LocalStores, next.Store) &&
 			s.stores.ByID(next.Store).HasFile(search, up.ImageID, up.Location()) {
-			next.Node = s.cfg.NodeID
+			next.Node = s.nodeID
 		}
 		if next == up || !access.CanDelete(next) {
 			continue
 		}
-		if err := s.cfg.Registry.AssignUpload(ctx, up, next.Store, next.Node); err != nil {
+		if err := s.registry.AssignUpload(ctx, up, next.Store, next.Node); err != nil {
 			return assigned, err
 		}
 		assigned++
@@ -43,7 +43,7 @@ func (s *Service) Assign(ctx context.Context, waiting []registry.Upload, access 
 
 // withCurrentStore returns the upload with the id of the store that contains its object. An id that only other nodes
 // know is no former id: their store can be another one with the same path.
-func (s *Service) withCurrentStore(
+func (s *Deleter) withCurrentStore(
 	up registry.Upload, nodes func() ([]registry.NodeRow, error),
 ) (registry.Upload, error) {
 	st, named := s.stores.Of(up.Location()), s.stores.ByID(up.Store)
@@ -51,7 +51,7 @@ func (s *Service) withCurrentStore(
 		return up, nil
 	}
 	if named == nil {
-		hasID := func(n registry.NodeRow) bool { return n.ID != s.cfg.NodeID && slices.Contains(n.Stores, up.Store) }
+		hasID := func(n registry.NodeRow) bool { return n.ID != s.nodeID && slices.Contains(n.Stores, up.Store) }
 		//mutate:replace cmd/glimpse/node/storage.TestDeletionWaitsForNodeWithItsStoreID (live, => (live[:0],
 		if live, err := nodes(); err != nil || slices.ContainsFunc(live, hasID) {
 			return up, err
@@ -62,10 +62,10 @@ func (s *Service) withCurrentStore(
 }
 
 // assignStore corrects the store of one upload.
-func (s *Service) assignStore(ctx context.Context, up registry.Upload) (registry.Upload, error) {
-	next, err := s.withCurrentStore(up, func() ([]registry.NodeRow, error) { return s.cfg.Registry.LiveNodes(ctx) })
+func (s *Deleter) assignStore(ctx context.Context, up registry.Upload) (registry.Upload, error) {
+	next, err := s.withCurrentStore(up, func() ([]registry.NodeRow, error) { return s.registry.LiveNodes(ctx) })
 	if err != nil || next == up {
 		return up, err
 	}
-	return next, s.cfg.Registry.AssignUpload(ctx, up, next.Store, next.Node)
+	return next, s.registry.AssignUpload(ctx, up, next.Store, next.Node)
 }

@@ -24,7 +24,7 @@ func withHash(data []byte) func(*image.Image) {
 // readPart reads ten bytes, so that the location gets a pin but no manifest.
 func (b *bench) readPart(m image.Image) Data {
 	b.t.Helper()
-	d, err := b.Data(b.t.Context(), m)
+	d, err := b.Downloader.Data(b.t.Context(), m)
 	testkit.Must(b.t, err)
 	body, err := d.Open(b.t.Context(), 0, 10)
 	testkit.Must(b.t, err)

@@ -37,7 +37,7 @@ var errUnlisted = errors.New("the listing is incomplete")
 // It never touches the objects of a Glance; see parseOwnUpload. The reaper handles objects with an attempt. If the writer
 // still runs, it can no longer commit. Committed objects are never touched. Sweep also frees the data of deleted objects
 // whose last clone is gone. It includes the stores that only other nodes have.
-func (s *Service) Sweep(ctx context.Context, idle time.Duration) (registry.Report, error) {
+func (s *Deleter) Sweep(ctx context.Context, idle time.Duration) (registry.Report, error) {
 	return s.sweep(ctx, s.stores.Known(), func(st *origin.Store) (registry.Report, error) {
 		if far, ok := asFarStore(st); ok {
 			return far.Sweep(ctx, idle)
@@ -48,7 +48,7 @@ func (s *Service) Sweep(ctx context.Context, idle time.Duration) (registry.Repor
 
 // SweepDue is Sweep for the hourly service of each node. One of the nodes that reach a shared store lists it once a
 // day. requested also lists the stores that are not due.
-func (s *Service) SweepDue(ctx context.Context, idle time.Duration, requested bool) (registry.Report, error) {
+func (s *Deleter) SweepDue(ctx context.Context, idle time.Duration, requested bool) (registry.Report, error) {
 	return s.sweep(ctx, s.stores.All(), func(st *origin.Store) (r registry.Report, err error) {
 		far, isFar := asFarStore(st)
 		switch {
@@ -72,33 +72,31 @@ func (s *Service) SweepDue(ctx context.Context, idle time.Duration, requested bo
 			} else {
 				err = s.sweepStore(ctx, st, idle, &r)
 			}
-			//mutate:false TestSharedStoreIsListedOnceADay
 			if errors.Is(err, errUnlisted) { // another node may succeed, but failed listings get only an hour of each day
 				return r, min(24*time.Since(begun), listInterval), err
 			}
 			return r, listInterval, err
 		}
 		name := fmt.Sprintf("sweeper:%.16x", sha256.Sum256([]byte(st.Zone+"\n"+st.ID))) // an id can be too long
-		//mutate:replace TestRequestedSweepListsAtOnce requested && => false &&
 		now := requested && (st.Traits.Folder || !s.isJustListedByOther(ctx, name))
-		swept, listErr := periodic.RunShared(ctx, s.cfg.Registry, name, s.cfg.NodeID, now, list)
+		swept, listErr := periodic.RunShared(ctx, s.registry, name, s.nodeID, now, list)
 		r.Add(swept)
 		return r, errors.Join(err, listErr)
 	})
 }
 
 // isJustListedByOther lets an operator's requests to all nodes share one listing. A second one would find the same.
-func (s *Service) isJustListedByOther(ctx context.Context, name string) bool {
-	last, err := s.cfg.Registry.ServiceState(ctx, name)
-	return err == nil && last.Node != s.cfg.NodeID && last.Error == "" && time.Since(last.LastRun) < time.Minute
+func (s *Deleter) isJustListedByOther(ctx context.Context, name string) bool {
+	last, err := s.registry.ServiceState(ctx, name)
+	return err == nil && last.Node != s.nodeID && last.Error == "" && time.Since(last.LastRun) < time.Minute
 }
 
 // sweep calls do for the stores that can have unfinished objects.
-func (s *Service) sweep(
+func (s *Deleter) sweep(
 	ctx context.Context, stores []origin.Store, do func(*origin.Store) (registry.Report, error),
 ) (r registry.Report, _ error) {
 	//mutate:false TestCopyOfDatabaseDeletesNothing
-	if err := s.cfg.Registry.CheckMember(ctx); err != nil {
+	if err := s.registry.CheckMember(ctx); err != nil {
 		return r, err
 	}
 	var errs []error
@@ -115,12 +113,14 @@ func (s *Service) sweep(
 }
 
 // sweepLocally is Sweep for one store.
-func (s *Service) sweepLocally(ctx context.Context, st *origin.Store, idle time.Duration) (r registry.Report, err error) {
+func (s *Deleter) sweepLocally(
+	ctx context.Context, st *origin.Store, idle time.Duration,
+) (r registry.Report, err error) {
 	err = errors.Join(s.sweepStore(ctx, st, idle, &r), s.emptyTrash(ctx, st, &r))
 	return r, err
 }
 
-func (s *Service) emptyTrash(ctx context.Context, st *origin.Store, r *registry.Report) error {
+func (s *Deleter) emptyTrash(ctx context.Context, st *origin.Store, r *registry.Report) error {
 	trash, ok := backends.As[backends.TrashEmptier](st.Backend)
 	if !ok {
 		return nil
@@ -130,12 +130,12 @@ func (s *Service) emptyTrash(ctx context.Context, st *origin.Store, r *registry.
 	n, err := trash.EmptyTrash(ctx)
 	if n > 0 {
 		r.Seen, r.Done = r.Seen+n, r.Done+n
-		s.cfg.Log.InfoContext(ctx, "removed the data of deleted images whose last clone is gone", "store", st.ID, "images", n)
+		s.log.InfoContext(ctx, "removed the data of deleted images whose last clone is gone", "store", st.ID, "images", n)
 	}
 	return err
 }
 
-func (s *Service) sweepStore(ctx context.Context, st *origin.Store, idle time.Duration, r *registry.Report) error {
+func (s *Deleter) sweepStore(ctx context.Context, st *origin.Store, idle time.Duration, r *registry.Report) error {
 	listing, endListing := context.WithTimeout(ctx, listTime)
 	defer endListing()
 	found := map[backends.Locator]time.Time{} // time of the last write, by any writer
@@ -165,7 +165,9 @@ func (s *Service) sweepStore(ctx context.Context, st *origin.Store, idle time.Du
 	return err
 }
 
-func (s *Service) sweepOne(ctx context.Context, st *origin.Store, at backends.Locator, old bool) (ended bool, err error) {
+func (s *Deleter) sweepOne(
+	ctx context.Context, st *origin.Store, at backends.Locator, old bool,
+) (ended bool, err error) {
 	id, token, _ := parseOwnUpload(st, at)
 	//mutate:false TestSweepRemovesOnlyAbandonedObjects
 	if !old {
@@ -177,32 +179,32 @@ func (s *Service) sweepOne(ctx context.Context, st *origin.Store, at backends.Lo
 	if err := st.Backend.Abort(ctx, at); err != nil {
 		return false, err
 	}
-	s.cfg.Log.InfoContext(ctx, "removed an unfinished object of an abandoned upload", "image", id, "store", st.ID)
+	s.log.InfoContext(ctx, "removed an unfinished object of an abandoned upload", "image", id, "store", st.ID)
 	return true, nil
 }
 
 // wanted reports whether an attempt or a location accounts for an unfinished object. The credentials in the image's
 // own URLs may have changed, so only their keys count.
-func (s *Service) wanted(ctx context.Context, st *origin.Store, id, token string, at backends.Locator) (bool, error) {
+func (s *Deleter) wanted(ctx context.Context, st *origin.Store, id, token string, at backends.Locator) (bool, error) {
 	hasTwin := func() (bool, error) { // a manifest in another container can use these segments
-		twins, err := s.cfg.Registry.Twins(ctx, image.LocationIn(st.ID, image.Secret(at.Reveal())))
+		twins, err := s.registry.Twins(ctx, image.LocationIn(st.ID, image.Secret(at.Reveal())))
 		return len(twins) > 0, err
 	}
 	if token == "" { // any upload of the image may use Glance's name
 		//mutate:replace TestSweepRemovesOnlyAbandonedObjects || may =>
-		if may, err := s.cfg.Registry.MayHaveData(ctx, id); err != nil || may {
+		if may, err := s.registry.MayHaveData(ctx, id); err != nil || may {
 			return may, err
 		}
 		return hasTwin()
 	}
 	//mutate:replace TestSweepRemovesOnlyAbandonedObjects || is =>
-	if is, err := s.cfg.Registry.UploadExists(ctx, token); err != nil || is {
+	if is, err := s.registry.UploadExists(ctx, token); err != nil || is {
 		return is, err
 	}
 	if is, err := hasTwin(); err != nil || is {
 		return is, err
 	}
-	m, err := s.cfg.Registry.Get(ctx, id)
+	m, err := s.registry.Get(ctx, id)
 	if image.KindOf(err) == image.NotFound {
 		return false, nil
 	}

@@ -2,8 +2,10 @@ package operations
 
 import (
 	"context"
+	"io"
 	"math"
 
+	"glimpse/cachestore/chunk"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -16,24 +18,24 @@ var ErrNotConvertible = image.Errorf(image.Conflict, "The image is not a qcow2 i
 // first. Then one transaction changes the record. The old objects stay for registry.ReplacedDataAge, so that running
 // downloads can end. After an error, the image is unchanged, and the new objects are removed at once or by the reaper.
 // progress gets the number of bytes of the disk.
-func (s *Service) Convert(ctx context.Context, m image.Image, progress func(int)) (image.Image, error) {
-	c := conversion{Service: s, u: Upload{Image: m, Progress: progress}, limit: math.MaxInt64}
+func (s *Copier) Convert(ctx context.Context, m image.Image, progress func(int)) (image.Image, error) {
+	c := conversion{s: s, u: Upload{Image: m, Progress: progress}, limit: math.MaxInt64}
 	return c.run(ctx, nil)
 }
 
 // CopyAsDisk is Convert for an image that gets copies in further stores, of which one keeps raw disks. All copies of an image have
 // the same data. So one transaction adds all of them, converts the others, and calls o.Change. After an error, the image is
 // unchanged, and the caller can copy the qcow2 file.
-func (s *Service) CopyAsDisk(ctx context.Context, u Upload, stores []string, o CopyOptions) error {
+func (s *Copier) CopyAsDisk(ctx context.Context, u Upload, stores []string, o CopyOptions) error {
 	u.Progress = o.Progress
-	c := conversion{Service: s, u: u, limit: s.maxDiskSize(u.Image, stores), change: o.Change}
+	c := conversion{s: s, u: u, limit: s.uploader.maxDiskSize(u.Image, stores), change: o.Change}
 	_, err := c.run(ctx, stores)
 	return err
 }
 
 // conversion is a running Convert or CopyAsDisk.
 type conversion struct {
-	*Service
+	s      *Copier
 	u      Upload
 	limit  int64                    // of the size of the disk
 	change func(*image.Image) error // may be nil
@@ -52,7 +54,7 @@ type diskTarget struct {
 }
 
 func (c *conversion) run(ctx context.Context, newStores []string) (image.Image, error) {
-	m, err := c.cfg.Registry.Get(ctx, c.u.Image.ID) // the caller may have listed the images long ago
+	m, err := c.s.registry.Get(ctx, c.u.Image.ID) // the caller may have listed the images long ago
 	if err != nil {
 		return m, err
 	}
@@ -61,7 +63,7 @@ func (c *conversion) run(ctx context.Context, newStores []string) (image.Image, 
 		return m, err
 	}
 	var hash string
-	if c.file, hash, err = c.openStored(ctx, m); err != nil {
+	if c.file, hash, err = c.s.openStored(ctx, m); err != nil {
 		return m, err
 	}
 	c.converted = registry.Conversion{DiskFormat: "raw", Uploaded: describeFile(m, c.file.size, hash)}
@@ -74,10 +76,10 @@ func (c *conversion) run(ctx context.Context, newStores []string) (image.Image, 
 		}
 		return m, err
 	}
-	c.Share(ctx, m)
+	c.s.locations.Share(ctx, m)
 	for _, t := range c.targets {
 		if t.old.ID != 0 {
-			c.WarnAboutName(ctx, m.ID, t.store.ID)
+			c.s.WarnAboutName(ctx, m.ID, t.store.ID)
 		}
 	}
 	return m, nil
@@ -94,19 +96,19 @@ func (c *conversion) findTargets(newStores []string) error {
 	}
 	for _, l := range m.Locations {
 		//mutate:false TestConversionLeavesForeignAndDamagedData
-		if !c.IsReplaceable(m, l) {
-			return image.Errorf(image.Conflict, "Another service has written the data in store %s, or the store takes no images.", c.stores.NameOf(l))
+		if !c.s.stores.IsReplaceable(m, l) {
+			return image.Errorf(image.Conflict, "Another service has written the data in store %s, or the store takes no images.", c.s.stores.NameOf(l))
 		}
-		c.targets = append(c.targets, diskTarget{c.stores.Of(l), l})
+		c.targets = append(c.targets, diskTarget{c.s.stores.Of(l), l})
 	}
 	for _, id := range newStores {
-		st, err := c.findCopyTarget(m, id)
+		st, err := c.s.findCopyTarget(m, id)
 		if err != nil {
 			return err
 		}
 		c.targets = append(c.targets, diskTarget{store: st})
 	}
-	if limit := c.cfg.Limits.Locations; len(newStores) > 0 && limit >= 0 && len(c.targets) > limit {
+	if limit := c.s.limits.Locations; len(newStores) > 0 && limit >= 0 && len(c.targets) > limit {
 		return image.Errorf(image.TooLarge, "An image may have at most %d locations.", limit)
 	}
 	return nil
@@ -133,7 +135,7 @@ func (c *conversion) write(ctx context.Context, left []diskTarget) error {
 		return nil
 	}
 	t := left[0]
-	a := &attempt{checked: true, s: c.Service, u: c.u, st: t.store, replaces: true, converted: &c.converted}
+	a := &attempt{checked: true, s: c.s.uploader, u: c.u, st: t.store, replaces: true, converted: &c.converted}
 	if t.old.ID == 0 {
 		a.naming = publicIfFree
 	}
@@ -149,7 +151,7 @@ func (c *conversion) write(ctx context.Context, left []diskTarget) error {
 func (c *conversion) begin(ctx context.Context, a *attempt, size int64) error {
 	m := c.u.Image
 	if a.up.Token == "" {
-		up, err := c.cfg.Registry.BeginCopy(ctx, m.ID, a.st.ID, c.cfg.NodeID)
+		up, err := c.s.registry.BeginCopy(ctx, m.ID, a.st.ID, c.s.nodeID)
 		if err != nil {
 			return err
 		}
@@ -160,7 +162,7 @@ func (c *conversion) begin(ctx context.Context, a *attempt, size int64) error {
 	if len(c.attempts) > 1 || growth <= 0 {
 		return nil
 	}
-	return c.cfg.Quotas.ReserveAll(ctx, a.up.Token, m.OwnerID(), growth)
+	return c.s.quotas.ReserveAll(ctx, a.up.Token, m.OwnerID(), growth)
 }
 
 // finish changes the record.
@@ -169,7 +171,7 @@ func (c *conversion) finish(parent context.Context) (image.Image, error) {
 	defer cancel()
 	first := c.attempts[0]
 	c.copies[0].Change = c.change
-	m, err := first.completeRecord(ctx, func() (image.Image, error) { return c.cfg.Registry.ReplaceData(ctx, c.copies) })
+	m, err := first.completeRecord(ctx, func() (image.Image, error) { return c.s.registry.ReplaceData(ctx, c.copies) })
 	for _, a := range c.attempts {
 		a.unknown = first.unknown
 		if err == nil {
@@ -177,4 +179,99 @@ func (c *conversion) finish(parent context.Context) (image.Image, error) {
 		}
 	}
 	return m, err
+}
+
+// ImportDisk is Import for the raw disk in the qcow2 file that the image has already, or else for that file. u needs no Body.
+func (s *Copier) ImportDisk(
+	ctx context.Context, u Upload, fn func(*image.Image, registry.Activation) error,
+) (image.Image, error) {
+	st, err := s.uploader.uploadStore(u)
+	if err != nil {
+		return image.Image{}, err
+	}
+	file, hash, err := s.openStored(ctx, u.Image)
+	if err != nil {
+		return image.Image{}, err
+	}
+	kind := s.uploader.importKind(fn)
+	converted := registry.Conversion{DiskFormat: "raw", Uploaded: describeFile(u.Image, file.size, hash)}
+	a := &attempt{uploadKind: kind, s: s.uploader, u: u, st: st, converted: &converted}
+	o, err := a.writeDisk(ctx, file, a.diskLimit(), func(int64) (err error) {
+		a.up, err = a.begin(ctx, u.Image.ID, st.ID, s.nodeID)
+		return err
+	})
+	if err == nil {
+		var m image.Image
+		if m, err = a.finish(ctx, o); err == nil {
+			return m, nil
+		}
+	}
+	if a.up.Token != "" {
+		a.abandon(ctx)
+	}
+	if a.unknown || !isObstacle(ctx, err) {
+		return image.Image{}, err
+	}
+	kind.obstacle = s.uploader.explainObstacle(ctx, u.Image.ID, err)
+	body, size, err := s.OpenVerified(ctx, u.Image)
+	if err != nil {
+		return image.Image{}, err
+	}
+	defer body.Close()
+	u.Body, u.Announced = body, size
+	return s.uploader.runAttempt(ctx, u, kind)
+}
+
+// openStored opens the data of an image in one of its stores. It also returns the hash of the data, as algorithm:hex. The
+// data is correct, or reads of it fail.
+func (s *Copier) openStored(ctx context.Context, m image.Image) (file *storedFile, hash string, err error) {
+	t, err := s.resolver.Resolve(ctx, m)
+	if err != nil {
+		return nil, "", origin.UserError(err)
+	}
+	file = s.uploader.newStoredFile(ctx, t.Object.Size)
+	if s.copyThroughCache && m.Status == image.Active {
+		file.source = s.readCached
+	}
+	if !t.Hashed {
+		return s.openUnhashed(ctx, m, t, file)
+	}
+	return file.setStored(t, func(ctx context.Context, i int) (chunk.Segment, error) {
+		return s.resolver.Segment(ctx, t.Object.Key, i, s.geometry.ChunkCount(t.Object.Size))
+	}), t.ImageHash, nil
+}
+
+// openUnhashed reads all data, and compares it with the hash in the record. Later reads are compared with the digests
+// of this first one.
+func (s *Copier) openUnhashed(
+	ctx context.Context, m image.Image, t origin.Resolved, file *storedFile,
+) (_ *storedFile, hash string, err error) {
+	p := s.newProof(m, t)
+	if _, err := file.source(ctx, t, 0, t.Object.Size, p); err != nil {
+		return nil, "", origin.UserError(err)
+	}
+	v, err := p.conclude(ctx)
+	//mutate:false TestConversionLeavesForeignAndDamagedData
+	if err == nil && !v.Good() {
+		err = image.Wrap(image.Unavailable, origin.ErrBadData, "The image's data is damaged.")
+	}
+	if err != nil {
+		return nil, "", err
+	}
+	if p.algo != "" {
+		hash = p.algo + ":" + p.want
+	}
+	manifest := p.Manifest()
+	return file.setStored(t, func(_ context.Context, i int) (chunk.Segment, error) { return manifest[i], nil }), hash, nil
+}
+
+// readCached is the rangeReader for Config.CopyThroughCache.
+func (s *Copier) readCached(ctx context.Context, at origin.Resolved, off, n int64, w io.Writer) (int64, error) {
+	body, err := s.cache.Open(ctx, at.Object.With(chunk.ForLater), off, n)
+	if err != nil {
+		return 0, markInterruption(err)
+	}
+	defer body.Close()
+	sent, err := body.WriteTo(w)
+	return sent, markInterruption(err)
 }

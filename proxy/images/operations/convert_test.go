@@ -32,11 +32,11 @@ func TestConvertReplacesDataInAllStores(t *testing.T) {
 	})
 	disk := makeDisk()
 	m, file := uploadQcow2(t, b, disk)
-	testkit.Must(t, b.Copy(t.Context(), m, "other", nil))
+	testkit.Must(t, b.Copier.Copy(t.Context(), m, "other", nil))
 	m, err := b.reg.Get(t.Context(), m.ID)
 	testkit.Must(t, err)
 	bytesDone := 0
-	got, err := b.Convert(t.Context(), m, func(n int) { bytesDone += n })
+	got, err := b.Copier.Convert(t.Context(), m, func(n int) { bytesDone += n })
 	testkit.Must(t, err)
 	if *got.DiskFormat != "raw" || *got.Size != int64(len(disk)) || *got.Checksum != md5Of(disk) || got.Properties[registry.UploadedHashProperty] != "sha512:"+*m.HashValue {
 		t.Errorf("got %+v", got)
@@ -45,7 +45,7 @@ func TestConvertReplacesDataInAllStores(t *testing.T) {
 		t.Errorf("%d locations, progress %d", len(got.Locations), bytesDone)
 	}
 	for _, store := range []string{"main", "other"} {
-		d, err := b.Data(t.Context(), got, store)
+		d, err := b.Downloader.Data(t.Context(), got, store)
 		testkit.Must(t, err)
 		body, err := d.Open(t.Context(), 0, d.Size)
 		testkit.Must(t, err)
@@ -57,7 +57,7 @@ func TestConvertReplacesDataInAllStores(t *testing.T) {
 	if len(file) == 0 || b.store.Len() != 2 || other.Len() != 2 {
 		t.Errorf("%d and %d objects: the old data must stay for a day", b.store.Len(), other.Len())
 	}
-	if _, err := b.Convert(t.Context(), got, nil); err == nil {
+	if _, err := b.Copier.Convert(t.Context(), got, nil); err == nil {
 		t.Error("a raw disk was converted")
 	}
 }
@@ -65,9 +65,9 @@ func TestConvertReplacesDataInAllStores(t *testing.T) {
 func TestDownloadContinuesDuringConversion(t *testing.T) {
 	b := newBench(t, nil)
 	m, file := uploadQcow2(t, b, makeDisk())
-	download, err := b.Data(t.Context(), m)
+	download, err := b.Downloader.Data(t.Context(), m)
 	testkit.Must(t, err)
-	if _, err := b.Convert(t.Context(), m, nil); err != nil {
+	if _, err := b.Copier.Convert(t.Context(), m, nil); err != nil {
 		t.Fatal(err)
 	}
 	b.origin.Resolver.Forget(m.Locations[0].ID) // as on another node
@@ -83,7 +83,7 @@ func TestImageWithoutHashIsConverted(t *testing.T) {
 	b := newBench(t, nil)
 	disk := makeDisk()
 	m := b.foreign(origintest.MakeQcow2(disk), func(m *image.Image) { m.DiskFormat, m.ContainerFormat = new("qcow2"), new("bare") })
-	got, err := b.Convert(t.Context(), m, nil)
+	got, err := b.Copier.Convert(t.Context(), m, nil)
 	testkit.Must(t, err)
 	if data, err := b.read(got); err != nil || !bytes.Equal(data, disk) {
 		t.Errorf("%d bytes, %v", len(data), err)
@@ -95,7 +95,7 @@ func TestConversionFailsIfTheLocationsChange(t *testing.T) {
 	b := newBench(t, nil)
 	m, file := uploadQcow2(t, b, makeDisk())
 	changed := false
-	_, err := b.Convert(t.Context(), m, func(int) {
+	_, err := b.Copier.Convert(t.Context(), m, func(int) {
 		if changed {
 			return
 		}
@@ -122,7 +122,7 @@ func TestCopyToStoreWithRawDisksConvertsImage(t *testing.T) {
 	})
 	disk := makeDisk()
 	m, _ := uploadQcow2(t, b, disk)
-	testkit.Must(t, b.Copy(t.Context(), m, "other", nil))
+	testkit.Must(t, b.Copier.Copy(t.Context(), m, "other", nil))
 	if m, err := b.reg.Get(t.Context(), m.ID); err != nil || *m.DiskFormat != "raw" || len(m.Locations) != 2 || other.Len() != 1 {
 		t.Errorf("%+v, %v", m, err)
 	}
@@ -136,10 +136,10 @@ func TestCopyDuringConversionHasTheNewData(t *testing.T) {
 	})
 	m, _ := uploadQcow2(t, b, makeDisk())
 	converted := false
-	if err := b.Copy(t.Context(), m, "other", func(int) {
+	if err := b.Copier.Copy(t.Context(), m, "other", func(int) {
 		if !converted {
 			converted = true
-			if _, err := b.Convert(t.Context(), m, nil); err != nil {
+			if _, err := b.Copier.Convert(t.Context(), m, nil); err != nil {
 				t.Error(err)
 			}
 		}
@@ -172,7 +172,7 @@ func TestConvertedImageKeepsTheHashOfItsRecord(t *testing.T) {
 	if _, err := b.cfg.Hashing.HashQueued(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	got, err := b.Convert(t.Context(), m, nil)
+	got, err := b.Copier.Convert(t.Context(), m, nil)
 	if err != nil || got.Properties[registry.UploadedHashProperty] != "sha256:"+*m.HashValue {
 		t.Errorf("%v, %v", got.Properties, err)
 	}

@@ -30,7 +30,7 @@ func TestConversionLeavesForeignAndDamagedData(t *testing.T) {
 		"damaged":            uploaded,
 	} {
 		objects := b.store.Len()
-		_, err := b.Convert(t.Context(), m, nil)
+		_, err := b.Copier.Convert(t.Context(), m, nil)
 		b.reap()
 		if got := b.record(m.ID); err == nil || *got.DiskFormat != "qcow2" || b.store.Len() != objects {
 			t.Errorf("%s: the format is %s, with %d new objects: %v", name, *got.DiskFormat, b.store.Len()-objects, err)
@@ -41,12 +41,12 @@ func TestConversionLeavesForeignAndDamagedData(t *testing.T) {
 func TestFormerFileStaysWhileDeletedImageIsHeld(t *testing.T) {
 	b := newBench(t, nil)
 	before, file := uploadQcow2(t, b, makeDisk())
-	m, err := b.Convert(t.Context(), before, nil)
+	m, err := b.Copier.Convert(t.Context(), before, nil)
 	testkit.Must(t, err)
 	b.reap()
 	b.checkStored(object(before), string(file))
 	testkit.Must(t, b.db().HoldImage(t.Context(), m.ID, "host", false))
-	testkit.Must(t, b.Delete(t.Context(), m))
+	testkit.Must(t, b.Deleter.Delete(t.Context(), m))
 	b.reap()
 	b.checkStored(object(before), string(file))
 }

@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"time"
 
 	"glimpse/backends"
+	"glimpse/cachestore/chunk"
+	"glimpse/proxy/access/quota"
+	"glimpse/proxy/images/hashing"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
 	"glimpse/registry/base/meter"
@@ -20,17 +24,39 @@ var ErrHasIt = errors.New("the store has the image already")
 // errConverted says that the image has become a raw disk while its former data was copied.
 var errConverted = errors.New("the image was converted")
 
+// Copier reads the data that an image has already: to copy, convert, rename, repair or verify it. It writes through
+// the Uploader.
+type Copier struct {
+	uploader  *Uploader
+	locations *Locations
+
+	// See Config.
+	registry         Registry
+	resolver         *origin.Resolver
+	reader           *origin.Reader
+	stores           *origin.Stores
+	cache            Cache
+	hashLimit        *hashing.Limit
+	geometry         chunk.Geometry
+	limits           image.Limits
+	hashAlgo         string
+	quotas           *quota.Service
+	copyThroughCache bool
+	nodeID           string
+	log              *slog.Logger
+}
+
 // Copy copies an active or deactivated image to another store. It verifies the data while it reads it from the store with
 // the greatest weight, commits it if it is correct, and adds the location to the record. After an error, the record is
 // unchanged, and the written data is removed at once or by the reaper.
-func (s *Service) Copy(ctx context.Context, m image.Image, store string, progress func(bytes int)) error {
+func (s *Copier) Copy(ctx context.Context, m image.Image, store string, progress func(bytes int)) error {
 	if m.Status != image.Active && m.Status != image.Deactivated {
 		return image.Errorf(image.Conflict, "Image %s is in status '%s', not active.", m.ID, m.Status)
 	}
 	u, o := Upload{Image: m, Store: store}, CopyOptions{Progress: progress}
 	// A deactivated image may be under investigation, so it keeps its file.
 	//mutate:replace TestCopyKeepsFileAndReadersOfDeactivatedImage m.Status == image.Deactivated => false
-	if m.Status == image.Deactivated || !s.StoresDisk(m, []string{store}) {
+	if m.Status == image.Deactivated || !s.uploader.StoresDisk(m, []string{store}) {
 		return s.CopyImport(ctx, u, o)
 	}
 	obstacle := s.CopyAsDisk(ctx, u, []string{store}, o)
@@ -45,7 +71,7 @@ func (s *Service) Copy(ctx context.Context, m image.Image, store string, progres
 }
 
 // findCopyTarget returns a store that can get a copy of an image.
-func (s *Service) findCopyTarget(m image.Image, store string) (*origin.Store, error) {
+func (s *Copier) findCopyTarget(m image.Image, store string) (*origin.Store, error) {
 	st := s.stores.ByID(store)
 	switch {
 	case st == nil:
@@ -75,17 +101,17 @@ type CopyOptions struct {
 
 // CopyImport is Copy for an import. The image may have the status importing if it has a location. The status must not
 // change meanwhile. u needs no Body. The store gets the data as it is; see CopyAsDisk.
-func (s *Service) CopyImport(ctx context.Context, u Upload, o CopyOptions) error {
+func (s *Copier) CopyImport(ctx context.Context, u Upload, o CopyOptions) error {
 	m := u.Image
 	st, err := s.findCopyTarget(m, u.Store)
 	if err != nil {
 		return err
 	}
-	if limit := s.cfg.Limits.Locations; limit >= 0 && len(m.Locations) >= limit {
+	if limit := s.limits.Locations; limit >= 0 && len(m.Locations) >= limit {
 		return errTooManyLocations(m)
 	}
 	if o.Optional && m.Size != nil { // opening the source already sends data over the WAN
-		if err := s.cfg.Quotas.CheckRoom(ctx, m.OwnerID(), *m.Size); err != nil {
+		if err := s.quotas.CheckRoom(ctx, m.OwnerID(), *m.Size); err != nil {
 			return err
 		}
 	}
@@ -94,18 +120,18 @@ func (s *Service) CopyImport(ctx context.Context, u Upload, o CopyOptions) error
 		return err
 	}
 	defer t.close()
-	up, err := s.cfg.Registry.BeginCopy(ctx, m.ID, st.ID, s.cfg.NodeID)
+	up, err := s.registry.BeginCopy(ctx, m.ID, st.ID, s.nodeID)
 	if err != nil {
 		return err
 	}
 	u.Announced = t.Object.Size
-	a := &attempt{naming: publicIfFree, s: s, u: u, st: st, up: up, patience: o.Patience}
-	if err = a.copy(ctx, t, o); err == nil {
+	a := &attempt{naming: publicIfFree, s: s.uploader, u: u, st: st, up: up, patience: o.Patience}
+	if err = s.copy(ctx, a, t, o); err == nil {
 		return nil
 	}
 	a.abandon(ctx)
 	if errors.Is(err, errConverted) {
-		if u.Image, err = s.cfg.Registry.Get(ctx, m.ID); err == nil {
+		if u.Image, err = s.registry.Get(ctx, m.ID); err == nil {
 			return s.CopyImport(ctx, u, o)
 		}
 	}
@@ -117,11 +143,11 @@ func errTooManyLocations(m image.Image) error {
 }
 
 // copy writes the data and adds the location.
-func (a *attempt) copy(parent context.Context, t *copySource, o CopyOptions) error {
+func (s *Copier) copy(parent context.Context, a *attempt, t *copySource, o CopyOptions) error {
 	var at backends.Locator
-	p := a.s.newProofWithHash(a.u.Image, t.Resolved)
+	p := s.newProofWithHash(a.u.Image, t.Resolved)
 	err := a.writeLeased(parent, func(ctx context.Context) (err error) {
-		at, err = a.transfer(ctx, t, p, o)
+		at, err = s.transfer(ctx, a, t, p, o)
 		return err
 	})
 	if err != nil {
@@ -130,28 +156,29 @@ func (a *attempt) copy(parent context.Context, t *copySource, o CopyOptions) err
 	// A complete copy is kept, even if the caller has left.
 	after, release := pause.Outlive(parent, cleanupTime)
 	defer release()
-	//mutate:replace TestCopyWaitsForDatabase a.patience => 0
 	after, stop := context.WithTimeout(after, max(cleanupTime, a.patience))
 	defer stop()
-	m, err := a.recordCopy(after, at, o)
+	m, err := s.recordCopy(after, a, at, o)
 	if err != nil {
 		return err
 	}
 	//mutate:delete TestCopyKeepsFileAndReadersOfDeactivatedImage
-	a.s.Share(after, m)
+	s.locations.Share(after, m)
 	isNew := func(l image.Location) bool { return l.URL.Reveal() == at.Reveal() }
 	if err := p.passHashOn(after, m, isNew); err != nil {
-		a.s.cfg.Log.Warn("the stored information about a copy was not saved; it is determined again later", "image", m.ID, "error", err)
+		s.log.Warn("the stored information about a copy was not saved; it is determined again later", "image", m.ID, "error", err)
 	}
 	return nil
 }
 
 // transfer writes the data, and commits it when it is verified.
-func (a *attempt) transfer(ctx context.Context, t *copySource, p *verifier, o CopyOptions) (backends.Locator, error) {
-	s, m := a.s, a.u.Image
+func (s *Copier) transfer(
+	ctx context.Context, a *attempt, t *copySource, p *verifier, o CopyOptions,
+) (backends.Locator, error) {
+	m := a.u.Image
 	if a.replaces = o.Optional; o.Optional {
 		//mutate:false TestCopyReservesItsStorage
-		if err := s.cfg.Quotas.ReserveAll(ctx, a.up.Token, m.OwnerID(), a.u.Announced); err != nil {
+		if err := s.quotas.ReserveAll(ctx, a.up.Token, m.OwnerID(), a.u.Announced); err != nil {
 			return backends.Locator{}, err
 		}
 	}
@@ -215,17 +242,17 @@ func (r refusing) Write(b []byte) (int, error) {
 }
 
 // recordCopy adds the location to the record.
-func (a *attempt) recordCopy(ctx context.Context, at backends.Locator, o CopyOptions) (image.Image, error) {
-	s, m := a.s, a.u.Image
+func (s *Copier) recordCopy(ctx context.Context, a *attempt, at backends.Locator, o CopyOptions) (image.Image, error) {
+	m := a.u.Image
 	c := CopyResult{
-		Token: a.up.Token, Holder: a.holder(), Store: a.st.ID, Status: m.Status, DiskFormat: m.DiskFormat, MaxLocations: s.cfg.Limits.Locations,
-		Location: image.Location{URL: image.Secret(at.Reveal()), Metadata: s.stores.Metadata(a.st, at, nil), Status: string(image.Active)},
+		Token: a.up.Token, Holder: a.holder(), Store: a.st.ID, Status: m.Status, DiskFormat: m.DiskFormat,
+		MaxLocations: s.limits.Locations,
+		Location:     image.Location{URL: image.Secret(at.Reveal()), Metadata: s.stores.Metadata(a.st, at, nil), Status: string(image.Active)},
 	}
 	tries := 0
 	return a.completeRecord(ctx, func() (image.Image, error) {
-		//mutate:false TestCopyWaitsForDatabase
 		if tries++; tries > 1 { // the lease may have expired meanwhile
-			if err := s.cfg.Registry.RenewUpload(ctx, c.Token); err != nil {
+			if err := s.registry.RenewUpload(ctx, c.Token); err != nil {
 				return image.Image{}, err
 			}
 		}
@@ -250,8 +277,8 @@ type CopyResult struct {
 func CopyRefusals() []error { return []error{ErrHasIt, errConverted} }
 
 // RecordCopy adds the location of a copy to the record. fn makes further changes, and may be nil.
-func (s *Service) RecordCopy(ctx context.Context, c CopyResult, fn func(*image.Image) error) (image.Image, error) {
-	return s.cfg.Registry.CompleteCopy(ctx, c.Token, c.Holder, func(m *image.Image) error {
+func (s *Copier) RecordCopy(ctx context.Context, c CopyResult, fn func(*image.Image) error) (image.Image, error) {
+	return s.registry.CompleteCopy(ctx, c.Token, c.Holder, func(m *image.Image) error {
 		switch {
 		//mutate:false TestRefusedCopyLeavesNothing
 		case m.Status != c.Status:
@@ -273,22 +300,11 @@ func (s *Service) RecordCopy(ctx context.Context, c CopyResult, fn func(*image.I
 	})
 }
 
-// IsReplaceable reports whether this node may replace the object of a location: the store itself has written it for
-// the image, and still takes images. All else may belong to somebody else.
-func (s *Service) IsReplaceable(m image.Image, l image.Location) bool {
-	st := s.stores.Of(l)
-	if st == nil || st.ReadOnly || st.Backend.Caps().ReadOnly {
-		return false
-	}
-	//mutate:true proxy/services/auditing.TestForeignDataIsOnlyMarked
-	return origin.IsWrittenFor(m.ID, l) && (st.Owns == nil || st.Owns(backends.NewLocator(l.URL.Reveal())))
-}
-
 // StoreAgain writes the correct data of the location l to a new object in the same store, and reads it again. Then one
 // transaction adds the new location. With replace, the transaction also removes l. The reaper deletes the damaged object days
 // later. fill writes the data, and returns an error unless all of it is correct. After an error, the record is unchanged, and the
 // written data is removed at once or by the reaper.
-func (s *Service) StoreAgain(
+func (s *Copier) StoreAgain(
 	ctx context.Context, m image.Image, l image.Location, t origin.Audited, replace bool, fill filler,
 ) error {
 	return s.storeAgain(ctx, m, l, t, replacement{removesOld: replace}, fill)
@@ -300,21 +316,21 @@ type replacement struct {
 	naming     naming
 }
 
-func (s *Service) storeAgain(
+func (s *Copier) storeAgain(
 	ctx context.Context, m image.Image, l image.Location, t origin.Audited, r replacement, fill filler,
 ) error {
-	if limit := s.cfg.Limits.Locations; !r.removesOld && limit >= 0 && len(m.Locations) >= limit {
+	if limit := s.limits.Locations; !r.removesOld && limit >= 0 && len(m.Locations) >= limit {
 		return errTooManyLocations(m)
 	}
-	up, err := s.cfg.Registry.BeginCopy(ctx, m.ID, t.Store.ID, s.cfg.NodeID)
+	up, err := s.registry.BeginCopy(ctx, m.ID, t.Store.ID, s.nodeID)
 	if err != nil {
 		return err
 	}
-	a := &attempt{s: s, u: Upload{Image: m, Store: t.Store.ID, Announced: t.Object.Size}, st: t.Store, up: up, replaces: true}
+	a := &attempt{s: s.uploader, u: Upload{Image: m, Store: t.Store.ID, Announced: t.Object.Size}, st: t.Store, up: up, replaces: true}
 	a.naming = r.naming
 	v := registry.Activation{Size: t.Object.Size, HashAlgo: t.Content.Algo, HashValue: t.Content.Hash, Key: t.Content.Key, Node: a.holder()}
 	var at backends.Locator
-	err = a.writeLeased(ctx, func(ctx context.Context) (err error) { at, v.Validator, err = a.writeWith(ctx, t, fill); return err })
+	err = a.writeLeased(ctx, func(ctx context.Context) (err error) { at, v.Validator, err = s.writeWith(ctx, a, t, fill); return err })
 	if err == nil {
 		v.URL, v.Metadata = image.Secret(at.Reveal()), s.stores.Metadata(a.st, at, l.Metadata)
 		err = a.recordReplacement(ctx, l, r.removesOld, v)
@@ -328,8 +344,8 @@ func (s *Service) storeAgain(
 }
 
 // writeWith writes and commits the object, and proves that the store returns the right data.
-func (a *attempt) writeWith(
-	ctx context.Context, t origin.Audited, fill filler,
+func (s *Copier) writeWith(
+	ctx context.Context, a *attempt, t origin.Audited, fill filler,
 ) (at backends.Locator, validator string, err error) {
 	if at, err = a.writeObject(ctx, fill); err != nil {
 		return at, "", err
@@ -340,8 +356,8 @@ func (a *attempt) writeWith(
 	}
 	written := t.Resolved
 	written.Locator, written.Object.Validator = origin.Locator(a.u.Image.ID, image.Location{URL: image.Secret(at.Reveal())}), info.Validator
-	p := a.s.newProof(a.u.Image, written)
-	if _, err := a.s.reader.ReadAll(ctx, written, p); err != nil {
+	p := s.newProof(a.u.Image, written)
+	if _, err := s.reader.ReadAll(ctx, written, p); err != nil {
 		return at, "", err
 	}
 	v, err := p.conclude(ctx)
@@ -359,9 +375,9 @@ func (a *attempt) recordReplacement(parent context.Context, l image.Location, re
 	if !replace {
 		l = image.Location{}
 	}
-	m, err := a.completeRecord(ctx, func() (image.Image, error) { return a.s.cfg.Registry.ReplaceLocation(ctx, a.up, l, v) })
+	m, err := a.completeRecord(ctx, func() (image.Image, error) { return a.s.registry.ReplaceLocation(ctx, a.up, l, v) })
 	if err == nil {
-		a.s.Share(ctx, m)
+		a.s.locations.Share(ctx, m)
 	}
 	return err
 }

@@ -51,7 +51,7 @@ func TestRefusedCopyLeavesNothing(t *testing.T) {
 		change(c.before)
 		st := p.stores.ByID("light")
 		st.Backend, st.ReadOnly = racing{p.light.Store, func() { change(c.meanwhile) }}, c.readOnly
-		err := p.CopyImport(t.Context(), Upload{Image: p.record(m.ID), Store: "light"}, c.options)
+		err := p.Copier.CopyImport(t.Context(), Upload{Image: p.record(m.ID), Store: "light"}, c.options)
 		if image.KindOf(err) != c.want || p.light.Len() > 0 || len(p.stores.In(p.record(m.ID), "light")) > 0 {
 			t.Fatalf("%s: %d objects, %v", name, p.light.Len(), err)
 		}
@@ -64,13 +64,13 @@ func TestCopyWaitsForDatabase(t *testing.T) {
 		m, end := p.filled([]byte("data")), time.Now().Add(2*cleanupTime)
 		o := CopyOptions{Patience: time.Hour, Record: func(ctx context.Context, c CopyResult) (image.Image, error) {
 			if time.Now().After(end) {
-				return p.RecordCopy(ctx, c, nil)
+				return p.Copier.RecordCopy(ctx, c, nil)
 			}
 			time.Sleep(cleanupTime / 2)
 			p.reg.Registry.(*sqltest.Store).ExpireUploadLeases()
 			return m, image.Wrap(image.Unavailable, &registry.DatabaseOutage{Err: errors.New("the image is locked")}, "away")
 		}}
-		testkit.Must(t, p.CopyImport(t.Context(), Upload{Image: m, Store: "light"}, o))
+		testkit.Must(t, p.Copier.CopyImport(t.Context(), Upload{Image: m, Store: "light"}, o))
 		if len(p.stores.In(p.record(m.ID), "light")) != 1 || p.light.Len() != 1 {
 			t.Errorf("the store has %d objects", p.light.Len())
 		}
@@ -108,7 +108,7 @@ func TestCopyReservesItsStorage(t *testing.T) {
 		})
 		m := p.inHeavy(make([]byte, 1<<20))
 		begun := errors.New("the copy has begun")
-		err := p.CopyImport(t.Context(), Upload{Image: m, Store: "light"}, CopyOptions{Optional: c.optional, Wait: func([]byte) error { return begun }})
+		err := p.Copier.CopyImport(t.Context(), Upload{Image: m, Store: "light"}, CopyOptions{Optional: c.optional, Wait: func([]byte) error { return begun }})
 		if errors.Is(err, begun) != c.fits || (image.KindOf(err) == image.TooLarge) == c.fits {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -189,10 +189,10 @@ func TestCopyBetweenZonesContinuesOnlyWithTheSameData(t *testing.T) {
 					}
 					return c.cut
 				}}
-				p.cfg.Cache = cache
+				p.Copier.cache = cache
 				ctx, cancel := context.WithTimeout(t.Context(), 3*maxInterruption)
 				defer cancel()
-				source, err := p.openCopySource(ctx, p.twice(data, false), &origin.Store{Zone: "site"})
+				source, err := p.Copier.openCopySource(ctx, p.twice(data, false), &origin.Store{Zone: "site"})
 				testkit.Must(t, err)
 				var got bytes.Buffer
 				err = source.writeTo(ctx, io.MultiWriter(&got, waitingWriter(func([]byte) error { return c.writeErr })))
@@ -212,7 +212,7 @@ func TestCopyReadsOnlyNearStoreItself(t *testing.T) {
 		cached         bool
 	}{{"", "", "data", false}, {"own", "far", "data", false}, {"", "own", "data", true}, {"far", "", "data", true}, {"far", "", "", false}} {
 		p.stores.ByID("heavy").Zone = c.from
-		source, err := p.openCopySource(t.Context(), p.inHeavy([]byte(c.data)), &origin.Store{Zone: c.to})
+		source, err := p.Copier.openCopySource(t.Context(), p.inHeavy([]byte(c.data)), &origin.Store{Zone: c.to})
 		testkit.Must(t, err)
 		if (source.body != nil) != c.cached {
 			t.Errorf("%+v: the copy takes the other way", c)
@@ -220,7 +220,7 @@ func TestCopyReadsOnlyNearStoreItself(t *testing.T) {
 		source.close()
 	}
 	p.heavy.StatErr = context.DeadlineExceeded
-	if err := p.Copy(t.Context(), p.inHeavy([]byte("data")), "light", nil); !origin.IsOutage(err) {
+	if err := p.Copier.Copy(t.Context(), p.inHeavy([]byte("data")), "light", nil); !origin.IsOutage(err) {
 		t.Errorf("a silent source: %v", err)
 	}
 }
@@ -246,7 +246,7 @@ func TestCopyContinuesThroughCacheOnlyAfterFaultOfThisNode(t *testing.T) {
 		p.origin.SetPeers(noPeers{})
 		p.heavy.OpenErr, p.heavy.OpenFailures = c.readErr, c.failures
 		failOnce := func([]byte) (err error) { err, c.writeErr = c.writeErr, nil; return err }
-		err := p.CopyImport(t.Context(), Upload{Image: p.inHeavy(backendtest.MakeData(250)), Store: "light"}, CopyOptions{Wait: failOnce})
+		err := p.Copier.CopyImport(t.Context(), Upload{Image: p.inHeavy(backendtest.MakeData(250)), Store: "light"}, CopyOptions{Wait: failOnce})
 		if !errors.Is(err, c.want) || (p.light.Len() == 1) != (c.want == nil) {
 			t.Errorf("%s: %d objects, %v", name, p.light.Len(), err)
 		}
@@ -261,16 +261,16 @@ func TestCopyKeepsFileAndReadersOfDeactivatedImage(t *testing.T) {
 	m, _ := uploadQcow2(t, b, []byte("disk"))
 	importing := m
 	importing.Status = image.Importing
-	if err := b.Copy(t.Context(), importing, "other", nil); image.KindOf(err) != image.Conflict || !strings.Contains(err.Error(), "not active") {
+	if err := b.Copier.Copy(t.Context(), importing, "other", nil); image.KindOf(err) != image.Conflict || !strings.Contains(err.Error(), "not active") {
 		t.Errorf("during an import: %v", err)
 	}
 	m, err := b.reg.Update(t.Context(), m.ID, func(m *image.Image) error { return m.SetStatus(image.Deactivated) })
 	testkit.Must(t, err)
-	testkit.Must(t, b.Copy(t.Context(), m, "other", nil))
+	testkit.Must(t, b.Copier.Copy(t.Context(), m, "other", nil))
 	if m = b.record(m.ID); *m.DiskFormat != "qcow2" || m.Properties[image.NotConvertedProperty] != "" || len(target.lists) != 1 {
 		t.Errorf("%s with %v and the access rights %q", *m.DiskFormat, m.Properties, target.lists)
 	}
-	if err := b.Copy(t.Context(), m, "other", func(int) { t.Error("a second copy is written") }); !errors.Is(err, ErrHasIt) {
+	if err := b.Copier.Copy(t.Context(), m, "other", func(int) { t.Error("a second copy is written") }); !errors.Is(err, ErrHasIt) {
 		t.Errorf("the second time: %v", err)
 	}
 }

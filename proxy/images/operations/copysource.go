@@ -26,13 +26,13 @@ const (
 // crosses the WAN compressed, without its zeros, and only if the zone does not have it.
 type copySource struct {
 	origin.Resolved
-	s    *Service
+	s    *Copier
 	m    image.Image
 	body chunk.Body // nil: the store is read
 }
 
 // openCopySource returns an error if no data can be read now. The caller closes the result.
-func (s *Service) openCopySource(ctx context.Context, m image.Image, to *origin.Store) (*copySource, error) {
+func (s *Copier) openCopySource(ctx context.Context, m image.Image, to *origin.Store) (*copySource, error) {
 	t, err := s.resolver.Resolve(ctx, m)
 	if err != nil {
 		return nil, markInterruption(err)
@@ -40,10 +40,9 @@ func (s *Service) openCopySource(ctx context.Context, m image.Image, to *origin.
 	c := &copySource{Resolved: t, s: s, m: m}
 	i := slices.IndexFunc(m.Locations, func(l image.Location) bool { return l.ID == t.LocationID })
 	near, err := s.resolver.IsNear(ctx, m.Locations[i])
-	near = near && !s.reader.ReadsThroughOthers(t) && !s.cfg.CopyThroughCache
+	near = near && !s.reader.ReadsThroughOthers(t) && !s.copyThroughCache
 	c.m.Status = image.Active // the data of an import is complete before its image is active
-	//mutate:replace proxy/images/importing.TestCopyBetweenZonesReadsThroughTheCache s.cfg.Cache == nil => true
-	if err != nil || s.cfg.Cache == nil || t.Object.Size == 0 || near && (t.Store.Zone != "" || to.Zone == "") {
+	if err != nil || s.cache == nil || t.Object.Size == 0 || near && (t.Store.Zone != "" || to.Zone == "") {
 		return c, err
 	}
 	c.Resolved, c.body, err = c.openAt(ctx, 0)
@@ -56,7 +55,7 @@ func (c *copySource) openAt(ctx context.Context, off int64) (origin.Resolved, ch
 	for err == nil {
 		var body chunk.Body
 		o := copies.Object.With(chunk.BackgroundPurpose(c.m.Properties))
-		if body, err = c.s.cfg.Cache.Open(ctx, o, off, o.Size-off); err == nil {
+		if body, err = c.s.cache.Open(ctx, o, off, o.Size-off); err == nil {
 			return copies.Resolved, body, nil
 		}
 		err = copies.Next(ctx, err)
@@ -85,9 +84,7 @@ func (c *copySource) writeTo(ctx context.Context, w io.Writer) error {
 // readStore continues through the cache if the store fails on this node, because other nodes then read it.
 func (c *copySource) readStore(ctx context.Context, out *copyOutput) error {
 	_, err := c.s.reader.Transfer(ctx, c.Resolved, out)
-	//mutate:true cmd/tests/systest.TestSickNodeFailsNoCopy
-	//mutate:replace TestCopyContinuesThroughCacheOnlyAfterFaultOfThisNode out.err != nil => false
-	if err == nil || out.err != nil || ctx.Err() != nil || c.s.cfg.Cache == nil || !c.s.reader.OthersMayRead(c.Resolved, err) {
+	if err == nil || out.err != nil || ctx.Err() != nil || c.s.cache == nil || !c.s.reader.OthersMayRead(c.Resolved, err) {
 		return err
 	}
 	if rest := c.resume(ctx, out); rest == nil || out.err != nil {

@@ -135,12 +135,12 @@ func TestDownloadContinuesAfterLocationIsDeleted(t *testing.T) {
 	data := backendtest.MakeData(1000)
 	p := newPair(t, nil)
 	m := p.twice(data, true)
-	d, err := p.Data(t.Context(), m)
+	d, err := p.Downloader.Data(t.Context(), m)
 	testkit.Must(t, err)
 	// The copy is known to be the same only once it was hashed.
 	light := m.Locations[1]
 	deleteHeavy := func() {
-		testkit.Must(t, p.DeleteFromStore(t.Context(), m, "heavy"))
+		testkit.Must(t, p.Deleter.DeleteFromStore(t.Context(), m, "heavy"))
 	}
 	c, _, err := p.reg.VerifiedContent(t.Context(), m.Locations[0].ID)
 	testkit.Must(t, err)
@@ -170,7 +170,7 @@ func TestPreferredStoresAreReadFirst(t *testing.T) {
 		for _, manifest := range []bool{false, true} {
 			p := newPair(t, nil)
 			m := p.twice(data, manifest)
-			d, err := p.Data(t.Context(), m, c.prefer...)
+			d, err := p.Downloader.Data(t.Context(), m, c.prefer...)
 			testkit.Must(t, err)
 			if b, err := d.Open(t.Context(), 0, 100); err != nil {
 				t.Error(err)
@@ -185,7 +185,7 @@ func TestPreferredStoresAreReadFirst(t *testing.T) {
 	p := newPair(t, nil)
 	m := p.twice(data, false)
 	p.light.StatErr = backends.ErrUnavailable
-	if d, err := p.Data(t.Context(), m, "light"); err != nil || d.copies.Store.ID != "heavy" || p.light.Faults == 0 {
+	if d, err := p.Downloader.Data(t.Context(), m, "light"); err != nil || d.copies.Store.ID != "heavy" || p.light.Faults == 0 {
 		t.Errorf("the preferred store is unavailable: %v", err)
 	}
 }
@@ -245,7 +245,7 @@ func TestShareSettingSelectsCommonKeys(t *testing.T) {
 			key := func(owner string) chunk.Key {
 				m, err := b.upload(b.queued(func(m *image.Image) { m.Owner = &owner }), strings.NewReader("same"), -1)
 				testkit.Must(t, err)
-				d, err := b.Data(t.Context(), m)
+				d, err := b.Downloader.Data(t.Context(), m)
 				testkit.Must(t, err)
 				if seg, err := b.origin.Resolver.Segment(t.Context(), d.copies.Object.Key, 0, 1); err != nil || seg == nil {
 					t.Errorf("no manifest under %s: %v", d.copies.Object.Key, err)

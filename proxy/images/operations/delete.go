@@ -4,20 +4,40 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"glimpse/backends"
 	"glimpse/proxy/images/origin"
+	"glimpse/proxy/images/twins"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
+
+// Deleter removes images and their data, and what failed uploads have left in the stores. It implements
+// registry.Deleter and registry.Assigner.
+type Deleter struct {
+	// See Config.
+	registry      Registry
+	resolver      *origin.Resolver
+	stores        *origin.Stores
+	cache         Cache
+	delayedDelete bool
+	nodeID        string
+	log           *slog.Logger
+
+	twins        *twins.Guard
+	series       *deletionSeries
+	failedScrubs atomic.Value // of the last run of Scrub
+}
 
 // Delete removes the record and then the data. The caller has checked the permission. A
 // running upload of the image notices the deletion and removes its own data. If data can't
 // be removed now, for example because the store is unreachable, the reaper removes it later.
 // In a long series of deletions, the data can go a moment after the answer; see series.go.
-func (s *Service) Delete(ctx context.Context, m image.Image) error {
+func (s *Deleter) Delete(ctx context.Context, m image.Image) error {
 	if !m.Protected {
 		for _, l := range m.Locations {
 			if err := s.checkNotInUse(ctx, m, l); err != nil {
@@ -29,14 +49,14 @@ func (s *Service) Delete(ctx context.Context, m image.Image) error {
 		}
 	}
 	staged := false
-	deleted, err := s.cfg.Registry.Update(ctx, m.ID, func(m *image.Image) error {
+	deleted, err := s.registry.Update(ctx, m.ID, func(m *image.Image) error {
 		staged = m.Status == image.Uploading
 		//mutate:false proxy/api.TestDeleteChecksPermissionAndProtection
 		if m.Protected {
 			return image.Errorf(image.Forbidden, "Image %s is protected and cannot be deleted.", m.ID)
 		}
 		//mutate:replace cmd/glimpse/commands.TestDeactivatedImageIsRestoredAsDeactivated m.HasData() => m.Status == image.Active
-		if s.cfg.DelayedDelete && m.HasData() && len(m.Locations) > 0 {
+		if s.delayedDelete && m.HasData() && len(m.Locations) > 0 {
 			return m.SetStatus(image.PendingDelete)
 		}
 		return m.SetStatus(image.Deleted)
@@ -57,14 +77,14 @@ func (s *Service) Delete(ctx context.Context, m image.Image) error {
 
 // adoptData records the data that a Glance has written. Otherwise it would stay in the store if this
 // node failed between the change of the record and the removal of the data.
-func (s *Service) adoptData(ctx context.Context, m image.Image, locations ...image.Location) error {
+func (s *Deleter) adoptData(ctx context.Context, m image.Image, locations ...image.Location) error {
 	for _, l := range locations {
-		if !s.IsReplaceable(m, l) {
+		if !s.stores.IsReplaceable(m, l) {
 			continue
 		}
 		near, err := s.canRemove(ctx, l)
 		if err == nil && near {
-			err = s.cfg.Registry.AdoptObject(ctx, m.ID, s.stores.Of(l).ID, s.resolver.Holder(ctx, m.ID, l), l.URL)
+			err = s.registry.AdoptObject(ctx, m.ID, s.stores.Of(l).ID, s.resolver.Holder(ctx, m.ID, l), l.URL)
 		}
 		if err != nil {
 			return err
@@ -75,7 +95,7 @@ func (s *Service) adoptData(ctx context.Context, m image.Image, locations ...ima
 
 // checkNotInUse returns an error if the store would refuse to remove the data, for example because volumes are cloned
 // from it. Other problems don't prevent the deletion.
-func (s *Service) checkNotInUse(ctx context.Context, m image.Image, l image.Location) error {
+func (s *Deleter) checkNotInUse(ctx context.Context, m image.Image, l image.Location) error {
 	st := s.stores.Of(l)
 	if st == nil || st.ReadOnly || !st.Backend.Caps().InUse {
 		return nil
@@ -93,7 +113,7 @@ func (s *Service) checkNotInUse(ctx context.Context, m image.Image, l image.Loca
 
 // deleteAllData is deleteDataOrDefer for several locations. Those in other zones go at the same time, so that an absent
 // site does not use up the time for the others.
-func (s *Service) deleteAllData(ctx context.Context, m image.Image, locations []image.Location) {
+func (s *Deleter) deleteAllData(ctx context.Context, m image.Image, locations []image.Location) {
 	var far sync.WaitGroup
 	defer far.Wait()
 	for _, l := range locations {
@@ -106,23 +126,23 @@ func (s *Service) deleteAllData(ctx context.Context, m image.Image, locations []
 }
 
 // deleteDataOrDefer is deleteData, but after an error the reaper tries again.
-func (s *Service) deleteDataOrDefer(ctx context.Context, m image.Image, l image.Location) {
+func (s *Deleter) deleteDataOrDefer(ctx context.Context, m image.Image, l image.Location) {
 	if err := s.deleteData(ctx, m, l); err != nil {
 		s.leaveToReaper(ctx, m, l, err)
 	}
 }
 
 // leaveToReaper records data that could not be removed, so that the reaper tries again until it is gone.
-func (s *Service) leaveToReaper(ctx context.Context, m image.Image, l image.Location, cause error) {
-	log := s.cfg.Log.With("image", m.ID, "location", l.ID, "error", cause)
+func (s *Deleter) leaveToReaper(ctx context.Context, m image.Image, l image.Location, cause error) {
+	log := s.log.With("image", m.ID, "location", l.ID, "error", cause)
 	st := s.stores.Of(l)
 	if st == nil {
 		log.Error("the data of a deleted location stays in its store")
 		return
 	}
-	release := s.cfg.Registry.ReleaseForeign
+	release := s.registry.ReleaseForeign
 	if isOwnObject(st, m, l) {
-		release = s.cfg.Registry.ReleaseObject
+		release = s.registry.ReleaseObject
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
 	defer cancel()
@@ -134,9 +154,9 @@ func (s *Service) leaveToReaper(ctx context.Context, m image.Image, l image.Loca
 }
 
 // deleteData removes the data of a location that has left its record, unless another image uses it.
-func (s *Service) deleteData(ctx context.Context, m image.Image, l image.Location) error {
-	if t, err := s.resolver.ResolveLocation(ctx, m, l); err == nil && !t.Object.Key.IsContent() && s.cfg.Cache != nil {
-		s.cfg.Cache.Drop(t.Object.Key) // Images with equal content share these chunks, so they are only evicted.
+func (s *Deleter) deleteData(ctx context.Context, m image.Image, l image.Location) error {
+	if t, err := s.resolver.ResolveLocation(ctx, m, l); err == nil && !t.Object.Key.IsContent() && s.cache != nil {
+		s.cache.Drop(t.Object.Key) // Images with equal content share these chunks, so they are only evicted.
 	}
 	s.resolver.Forget(l.ID)
 	st := s.stores.Of(l)
@@ -152,17 +172,17 @@ func (s *Service) deleteData(ctx context.Context, m image.Image, l image.Locatio
 		ours = near
 	}
 	if ours && isOwnObject(st, m, l) {
-		up, err := s.cfg.Registry.ReleaseObject(ctx, m.ID, st.ID, s.resolver.Holder(ctx, m.ID, l), l.URL)
+		up, err := s.registry.ReleaseObject(ctx, m.ID, st.ID, s.resolver.Holder(ctx, m.ID, l), l.URL)
 		if err == nil {
 			err = s.dispose(ctx, up)
 		}
 		return err
 	}
-	if named, err := s.cfg.Registry.IsReferenced(ctx, l); err != nil || named {
+	if named, err := s.registry.IsReferenced(ctx, l); err != nil || named {
 		return err
 	}
 	if !ours { // the reaper of a node with write access removes the data
-		left, err := s.cfg.Registry.MarkForDeletion(ctx, m.ID, l)
+		left, err := s.registry.MarkForDeletion(ctx, m.ID, l)
 		if err != nil || left || st != nil && st.ReadOnly {
 			return err
 		}
@@ -171,7 +191,7 @@ func (s *Service) deleteData(ctx context.Context, m image.Image, l image.Locatio
 		}
 	}
 	// As in Glance, the object that a user's location names belongs to the image.
-	up, err := s.cfg.Registry.ReleaseForeign(ctx, m.ID, st.ID, s.resolver.Holder(ctx, m.ID, l), l.URL)
+	up, err := s.registry.ReleaseForeign(ctx, m.ID, st.ID, s.resolver.Holder(ctx, m.ID, l), l.URL)
 	if err == nil {
 		err = s.dispose(ctx, up)
 	}
@@ -185,7 +205,7 @@ func isOwnObject(st *origin.Store, m image.Image, l image.Location) bool {
 }
 
 // DeleteForeign implements registry.Deleter. It gives up if the store refuses the URL, because its credentials never change.
-func (s *Service) DeleteForeign(ctx context.Context, up registry.Upload) error {
+func (s *Deleter) DeleteForeign(ctx context.Context, up registry.Upload) error {
 	st, err := s.writableStore(up.Store, up.Locator)
 	if err != nil {
 		return err
@@ -195,11 +215,11 @@ func (s *Service) DeleteForeign(ctx context.Context, up registry.Upload) error {
 }
 
 // acceptRefusal logs the error of a deletion, and returns it only if a later attempt can succeed.
-func (s *Service) acceptRefusal(ctx context.Context, st *origin.Store, imageID string, err error) error {
+func (s *Deleter) acceptRefusal(ctx context.Context, st *origin.Store, imageID string, err error) error {
 	if err == nil || image.KindOf(err) == image.Unavailable || errors.Is(err, backends.ErrInUse) {
 		return err
 	}
-	s.cfg.Log.ErrorContext(ctx, "the data of a deleted location stays in its store",
+	s.log.ErrorContext(ctx, "the data of a deleted location stays in its store",
 		"image", imageID, "store", st.ID, "error", err)
 	return nil
 }
@@ -218,15 +238,15 @@ func hasOtherLogin(ctx context.Context, st *origin.Store, at backends.Locator) b
 
 // CheckMayDelete returns an error if this node must not ask other services to delete an image's key or staged data. Such a node
 // may run on a copy of the database.
-func (s *Service) CheckMayDelete(ctx context.Context) error { return s.cfg.Registry.CheckMember(ctx) }
+func (s *Deleter) CheckMayDelete(ctx context.Context) error { return s.registry.CheckMember(ctx) }
 
 // NoteKeptKey records that the encryption key of a deleted image has stayed, so that the claim can list it.
-func (s *Service) NoteKeptKey(ctx context.Context, imageID, keyID string) error {
-	return s.cfg.Registry.NoteKeptKey(ctx, imageID, keyID)
+func (s *Deleter) NoteKeptKey(ctx context.Context, imageID, keyID string) error {
+	return s.registry.NoteKeptKey(ctx, imageID, keyID)
 }
 
 // remove deletes an object. A missing object is not an error.
-func (s *Service) remove(ctx context.Context, st *origin.Store, at backends.Locator) error {
+func (s *Deleter) remove(ctx context.Context, st *origin.Store, at backends.Locator) error {
 	if err := st.Backend.Delete(ctx, at); err != nil && !errors.Is(err, backends.ErrNotFound) {
 		return err
 	}
@@ -234,7 +254,7 @@ func (s *Service) remove(ctx context.Context, st *origin.Store, at backends.Loca
 }
 
 // DeleteLocator implements registry.Deleter.
-func (s *Service) DeleteLocator(ctx context.Context, store string, at image.Secret) error {
+func (s *Deleter) DeleteLocator(ctx context.Context, store string, at image.Secret) error {
 	st, own, err := s.abort(ctx, store, at)
 	if err == nil {
 		err = classifyDeleteError(ctx, s.remove(ctx, st, own))
@@ -247,7 +267,7 @@ func (s *Service) DeleteLocator(ctx context.Context, store string, at image.Secr
 }
 
 // AbortLocator implements registry.Deleter.
-func (s *Service) AbortLocator(ctx context.Context, store string, at image.Secret) (complete bool, err error) {
+func (s *Deleter) AbortLocator(ctx context.Context, store string, at image.Secret) (complete bool, err error) {
 	st, own, err := s.abort(ctx, store, at)
 	if err != nil {
 		return false, err
@@ -260,7 +280,7 @@ func (s *Service) AbortLocator(ctx context.Context, store string, at image.Secre
 }
 
 // abort removes unfinished uploads to a location, so that no writer can complete them afterwards.
-func (s *Service) abort(ctx context.Context, store string, at image.Secret) (*origin.Store, backends.Locator, error) {
+func (s *Deleter) abort(ctx context.Context, store string, at image.Secret) (*origin.Store, backends.Locator, error) {
 	own := backends.NewLocator(at.Reveal()).AsOwn() // uploads record only own objects
 	st, err := s.writableStore(store, at)
 	if err != nil {
@@ -270,7 +290,6 @@ func (s *Service) abort(ctx context.Context, store string, at image.Secret) (*or
 		return st, own, nil
 	}
 	err = st.Backend.Abort(ctx, own)
-	//mutate:false TestCleanupNeedsNoListOfUploads
 	if errors.Is(err, errors.ErrUnsupported) { // as without the ability Pending; glimpse store check tells the operator
 		return st, own, nil
 	}
@@ -279,18 +298,17 @@ func (s *Service) abort(ctx context.Context, store string, at image.Secret) (*or
 
 // skipsAbort spares folders and pools an Abort, which lists all their objects. An object that had a location was
 // committed, so it has no writer. Other stores list only a prefix, and can find the segments of a deleted object there.
-func (s *Service) skipsAbort(ctx context.Context, st *origin.Store, at image.Secret) bool {
+func (s *Deleter) skipsAbort(ctx context.Context, st *origin.Store, at image.Secret) bool {
 	id, _, ok := backends.ParseImageKey(origin.ObjectKey(at))
 	if !ok || !st.Traits.Folder && !st.Traits.Clones {
 		return false
 	}
-	had, err := s.cfg.Registry.HadLocation(ctx, id, image.LocationIn(st.ID, at))
-	//mutate:replace TestDeletionOfLocationListsNoStore && had => && !had
+	had, err := s.registry.HadLocation(ctx, id, image.LocationIn(st.ID, at))
 	return err == nil && had
 }
 
 // writableStore returns the store of an upload's object.
-func (s *Service) writableStore(store string, at image.Secret) (*origin.Store, error) {
+func (s *Deleter) writableStore(store string, at image.Secret) (*origin.Store, error) {
 	st := s.stores.Of(image.LocationIn(store, at)) // the record can name the wrong store; see Of
 	if st == nil || st.ReadOnly {
 		return nil, fmt.Errorf("there is no writable store %q", store)
@@ -314,12 +332,12 @@ func classifyDeleteError(ctx context.Context, err error) error {
 
 // DeleteFromStore removes the copy of an image in one store: first the location, in a transaction that checks that
 // another copy remains, then the data. So no location lacks its data. The caller has checked the permission.
-func (s *Service) DeleteFromStore(ctx context.Context, m image.Image, store string) error {
+func (s *Deleter) DeleteFromStore(ctx context.Context, m image.Image, store string) error {
 	st := s.stores.ByID(store)
 	if st == nil {
 		return image.Errorf(image.Conflict, "The selected store %.64s is not available on this node.", store)
 	}
-	m, err := s.cfg.Registry.Get(ctx, m.ID) // the cached record may not contain a new copy yet
+	m, err := s.registry.Get(ctx, m.ID) // the cached record may not contain a new copy yet
 	if err != nil {
 		return err
 	}
@@ -351,7 +369,7 @@ func (s *Service) DeleteFromStore(ctx context.Context, m image.Image, store stri
 	if err != nil {
 		return err
 	}
-	m, err = s.cfg.Registry.Update(ctx, m.ID, func(m *image.Image) error { return removeLocation(m, l.ID, remaining) })
+	m, err = s.registry.Update(ctx, m.ID, func(m *image.Image) error { return removeLocation(m, l.ID, remaining) })
 	if err != nil {
 		return err
 	}
@@ -369,7 +387,7 @@ func (s *Service) DeleteFromStore(ctx context.Context, m image.Image, store stri
 }
 
 // findDeletable finds the location in the store, with the rules and in the order of Glance.
-func (s *Service) findDeletable(m image.Image, st *origin.Store) (image.Location, error) {
+func (s *Deleter) findDeletable(m image.Image, st *origin.Store) (image.Location, error) {
 	if m.Status != image.Active {
 		return image.Location{}, image.Errorf(image.Conflict, "It's not allowed to remove image data from store if image status is not 'active'")
 	}
@@ -408,23 +426,23 @@ type locationInfo struct {
 }
 
 // Without this information, a restored location would lose its manifest and its mark of damaged data.
-func (s *Service) loadLocationInfo(ctx context.Context, l image.Location) (k locationInfo, err error) {
-	if k.pin, k.pinned, err = s.cfg.Registry.LoadPin(ctx, l.ID); err == nil {
-		k.hash, k.hashed, err = s.cfg.Registry.VerifiedContent(ctx, l.ID)
+func (s *Deleter) loadLocationInfo(ctx context.Context, l image.Location) (k locationInfo, err error) {
+	if k.pin, k.pinned, err = s.registry.LoadPin(ctx, l.ID); err == nil {
+		k.hash, k.hashed, err = s.registry.VerifiedContent(ctx, l.ID)
 	}
 	return k, err
 }
 
 // restoreLocation restores a location whose data is in use, with the stored information: it gets a new row.
-func (s *Service) restoreLocation(ctx context.Context, m image.Image, l image.Location, k locationInfo) {
+func (s *Deleter) restoreLocation(ctx context.Context, m image.Image, l image.Location, k locationInfo) {
 	back := l
 	back.ID = 0
-	m, err := s.cfg.Registry.Update(ctx, m.ID, func(m *image.Image) error {
+	m, err := s.registry.Update(ctx, m.ID, func(m *image.Image) error {
 		m.Locations = append(m.Locations, back)
 		return nil
 	})
 	if err != nil {
-		s.cfg.Log.Error("the data of a deleted location is still in use, and the location could not be restored", "image", m.ID, "store", s.stores.NameOf(l), "error", err)
+		s.log.Error("the data of a deleted location is still in use, and the location could not be restored", "image", m.ID, "store", s.stores.NameOf(l), "error", err)
 		return
 	}
 	for _, n := range m.Locations {
@@ -433,14 +451,54 @@ func (s *Service) restoreLocation(ctx context.Context, m image.Image, l image.Lo
 		}
 		if k.pinned {
 			k.pin.LocationID = n.ID
-			_, err = s.cfg.Registry.SavePin(ctx, k.pin)
+			_, err = s.registry.SavePin(ctx, k.pin)
 		}
 		if err == nil && k.hashed {
 			k.hash.LocationID = n.ID
-			err = s.cfg.Registry.SaveContent(ctx, k.hash, nil)
+			err = s.registry.SaveContent(ctx, k.hash, nil)
 		}
 		if err != nil {
-			s.cfg.Log.Warn("the stored information about a location was not saved; it is determined again at the next read", "image", m.ID, "error", err)
+			s.log.Warn("the stored information about a location was not saved; it is determined again at the next read", "image", m.ID, "error", err)
 		}
 	}
+}
+
+// DeleteRemoved deletes the data of locations that have left the record. After an error, the reaper tries again.
+func (s *Deleter) DeleteRemoved(ctx context.Context, m image.Image, removed []image.Location) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
+	defer cancel()
+	s.deleteAllData(ctx, m, removed)
+}
+
+// discardStaged deletes the staged data of a deleted image. If that fails, the reaper tries again.
+func (s *Deleter) discardStaged(ctx context.Context, imageID string) {
+	up, err := s.registry.StagedUpload(ctx, imageID)
+	if image.KindOf(err) == image.NotFound {
+		return
+	}
+	if err == nil {
+		err = s.dispose(ctx, up.Upload)
+	}
+	if err != nil {
+		s.log.Log(ctx, registry.LogLevel(err), "the staged data of a deleted image could not be removed: the reaper tries again", "image", imageID, "error", err)
+	}
+}
+
+// CheckUnused returns an error unless the store has confirmed that the image's copy has no clones there.
+func (s *Deleter) CheckUnused(ctx context.Context, m image.Image, store string) error {
+	st := s.stores.ByID(store)
+	if st == nil {
+		return origin.ErrUnknownStore
+	}
+	for _, l := range s.stores.In(m, store) {
+		switch used, err := backends.InUse(ctx, st.Backend, origin.Locator(m.ID, l)); {
+		//mutate:false TestCopyIsUnusedOnlyIfItsStoreSaysSo
+		case used:
+			return image.Wrap(image.Conflict, backends.ErrInUse, "The image's data is in use.")
+		//mutate:false TestCopyIsUnusedOnlyIfItsStoreSaysSo
+		case err != nil && !errors.Is(err, backends.ErrNotFound):
+			return origin.Unavailable(err)
+		}
+	}
+	return nil
 }

@@ -21,22 +21,22 @@ func TestDeleteKeepsDataOfOtherImages(t *testing.T) {
 	m, err := b.upload(b.queued(nil), strings.NewReader("x"), -1)
 	testkit.Must(t, err)
 	protected := b.foreign([]byte("y"), func(m *image.Image) { m.Protected = true })
-	if err := b.Delete(t.Context(), protected); image.KindOf(err) != image.Forbidden {
+	if err := b.Deleter.Delete(t.Context(), protected); image.KindOf(err) != image.Forbidden {
 		t.Errorf("a protected image: %v", err)
 	}
 	shared := b.foreign([]byte("z"), func(o *image.Image) { o.Locations[0].URL = m.Locations[0].URL; o.Size = new(int64(1)) })
-	testkit.Must(t, b.Delete(t.Context(), m))
+	testkit.Must(t, b.Deleter.Delete(t.Context(), m))
 	if got, err := b.read(shared); err != nil || string(got) != "x" {
 		t.Errorf("the data of another image was deleted too: %q %v", got, err)
 	}
 	if _, err := b.reg.Get(context.Background(), m.ID); image.KindOf(err) != image.NotFound {
 		t.Errorf("the record still exists: %v", err)
 	}
-	testkit.Must(t, b.Delete(t.Context(), shared))
+	testkit.Must(t, b.Deleter.Delete(t.Context(), shared))
 	if _, err := b.store.Stat(t.Context(), locator(m.ID)); err == nil {
 		t.Error("the data was not deleted with the last image")
 	}
-	if err := b.Delete(t.Context(), m); image.KindOf(err) != image.NotFound {
+	if err := b.Deleter.Delete(t.Context(), m); image.KindOf(err) != image.NotFound {
 		t.Errorf("second deletion: %v", err)
 	}
 }
@@ -63,7 +63,7 @@ func TestReaperCompletesDeletionOfGlanceImage(t *testing.T) {
 	})
 	m := b.foreign([]byte("x"), nil)
 	var deletion sync.WaitGroup
-	deletion.Go(func() { _ = b.Delete(t.Context(), m) })
+	deletion.Go(func() { _ = b.Deleter.Delete(t.Context(), m) })
 	deletion.Wait()
 	if !d.died || b.store.Len() != 1 {
 		t.Fatalf("the node did not fail before the removal of the data: %d objects", b.store.Len())
@@ -113,7 +113,7 @@ func TestImageInUseIsNotDeleted(t *testing.T) {
 	} {
 		m := b.foreign([]byte("x"), nil)
 		p.used, p.err, p.asked = c.used, c.err, 0
-		err := b.Delete(t.Context(), m)
+		err := b.Deleter.Delete(t.Context(), m)
 		if c.want == 0 && err != nil || c.want != 0 && image.KindOf(err) != c.want || p.asked != 1 {
 			t.Errorf("%s: %v after %d calls of InUse", name, err, p.asked)
 		}
@@ -125,7 +125,7 @@ func TestImageInUseIsNotDeleted(t *testing.T) {
 	}
 	protected := b.foreign([]byte("x"), func(m *image.Image) { m.Protected = true })
 	p.used = true
-	if err := b.Delete(t.Context(), protected); image.KindOf(err) != image.Forbidden {
+	if err := b.Deleter.Delete(t.Context(), protected); image.KindOf(err) != image.Forbidden {
 		t.Errorf("protected and in use: %v", err)
 	}
 }
@@ -151,8 +151,8 @@ func TestReaperRemovesBytesThatTheStoreRefusedToDelete(t *testing.T) {
 		c.Stores[0].Backend = st
 	})
 	m := b.foreign([]byte("x"), nil)
-	testkit.Must(t, b.Delete(t.Context(), m))
-	reaper := registry.Reaper{Uploads: b.reg, Deleter: b, Log: slog.New(slog.DiscardHandler)}
+	testkit.Must(t, b.Deleter.Delete(t.Context(), m))
+	reaper := registry.Reaper{Uploads: b.reg, Deleter: b.Deleter, Log: slog.New(slog.DiscardHandler)}
 	if _, err := reaper.RunOnce(t.Context()); err == nil {
 		t.Error("the reaper did not try to delete the data")
 	}
@@ -169,7 +169,7 @@ func TestRemainingDataInUnknownStoreIsLogged(t *testing.T) {
 	var log bytes.Buffer
 	b := newBench(t, func(c *settings) { c.Log = slog.New(slog.NewTextHandler(&log, nil)) })
 	m := b.foreign([]byte("x"), func(m *image.Image) { m.Locations[0].Metadata = map[string]string{"store": "former-store"} })
-	testkit.Must(t, b.Delete(t.Context(), m))
+	testkit.Must(t, b.Deleter.Delete(t.Context(), m))
 	if text := log.String(); !strings.Contains(text, m.ID) || !strings.Contains(text, "former-store") {
 		t.Errorf("the log names neither image nor store: %s", text)
 	}

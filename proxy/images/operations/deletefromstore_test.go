@@ -18,7 +18,7 @@ func TestDeleteFromStore(t *testing.T) {
 	data := backendtest.MakeData(1000)
 	p := newPair(t, nil)
 	m := p.twice(data, true)
-	testkit.Must(t, p.DeleteFromStore(t.Context(), m, "heavy"))
+	testkit.Must(t, p.Deleter.DeleteFromStore(t.Context(), m, "heavy"))
 	if p.heavy.Len() != 0 || p.light.Len() != 1 {
 		t.Errorf("%d objects in the heavy store, %d in the light one", p.heavy.Len(), p.light.Len())
 	}
@@ -29,7 +29,7 @@ func TestDeleteFromStore(t *testing.T) {
 	if got, err := p.read(left); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
-	if err := p.DeleteFromStore(t.Context(), left, "light"); image.KindOf(err) != image.Forbidden || p.light.Len() != 1 {
+	if err := p.Deleter.DeleteFromStore(t.Context(), left, "light"); image.KindOf(err) != image.Forbidden || p.light.Len() != 1 {
 		t.Errorf("the last copy: %v", err)
 	}
 }
@@ -70,7 +70,7 @@ func TestRefusedDeleteFromStoreChangesNothing(t *testing.T) {
 				return nil
 			})
 			testkit.Must(t, err)
-			if err := p.DeleteFromStore(t.Context(), m, c.store); image.KindOf(err) != c.want || err == nil {
+			if err := p.Deleter.DeleteFromStore(t.Context(), m, c.store); image.KindOf(err) != c.want || err == nil {
 				t.Errorf("got %v", err)
 			}
 			if after := p.record(m.ID); len(after.Locations) != len(m.Locations) || p.heavy.Len() != 1 {
@@ -84,13 +84,13 @@ func TestRefusedDeleteFromStoreChangesNothing(t *testing.T) {
 func TestDataInUseKeepsItsCacheKey(t *testing.T) {
 	p := newPair(t, nil)
 	m := p.twice(backendtest.MakeData(1000), true)
-	before, err := p.Data(t.Context(), m)
+	before, err := p.Downloader.Data(t.Context(), m)
 	testkit.Must(t, err)
 	p.heavy.DeleteErr = backends.ErrInUse
-	if err := p.DeleteFromStore(t.Context(), m, "heavy"); image.KindOf(err) != image.Conflict || !errors.Is(err, backends.ErrInUse) || p.heavy.Faults != 1 {
+	if err := p.Deleter.DeleteFromStore(t.Context(), m, "heavy"); image.KindOf(err) != image.Conflict || !errors.Is(err, backends.ErrInUse) || p.heavy.Faults != 1 {
 		t.Fatal(err)
 	}
-	after, err := p.Data(t.Context(), p.record(m.ID))
+	after, err := p.Downloader.Data(t.Context(), p.record(m.ID))
 	if err != nil || after.copies.Object.Key != before.copies.Object.Key || after.copies.Object.Validator != before.copies.Object.Validator || after.copies.Store.ID != "heavy" {
 		t.Errorf("%+v, before %+v, %v", after.copies.Object, before.copies.Object, err)
 	}
@@ -111,7 +111,7 @@ func TestLocationIsDeletedEvenIfDataStays(t *testing.T) {
 			p := newPair(t, nil)
 			m := p.twice(data, true)
 			change(p, m)
-			testkit.Must(t, p.DeleteFromStore(t.Context(), m, "heavy"))
+			testkit.Must(t, p.Deleter.DeleteFromStore(t.Context(), m, "heavy"))
 			if len(p.record(m.ID).Locations) != 1 || p.heavy.Len() != 1 {
 				t.Errorf("%d locations, %d objects", len(p.record(m.ID).Locations), p.heavy.Len())
 			}
@@ -120,7 +120,7 @@ func TestLocationIsDeletedEvenIfDataStays(t *testing.T) {
 	p := newPair(t, nil)
 	m := p.twice(data, true)
 	testkit.Must(t, p.heavy.Store.Delete(t.Context(), p.url(m)))
-	if err := p.DeleteFromStore(t.Context(), m, "heavy"); err != nil || len(p.record(m.ID).Locations) != 1 {
+	if err := p.Deleter.DeleteFromStore(t.Context(), m, "heavy"); err != nil || len(p.record(m.ID).Locations) != 1 {
 		t.Errorf("data that was already deleted: %v", err)
 	}
 }
@@ -135,7 +135,7 @@ func TestConcurrentDeletesKeepOneCopy(t *testing.T) {
 		errs := make([]error, 2)
 		var wg sync.WaitGroup
 		for i, store := range []string{"heavy", "light"} {
-			wg.Go(func() { errs[i] = p.DeleteFromStore(t.Context(), m, store) })
+			wg.Go(func() { errs[i] = p.Deleter.DeleteFromStore(t.Context(), m, store) })
 		}
 		wg.Wait()
 		left := p.record(m.ID)

@@ -67,17 +67,17 @@ func TestCopyOfDatabaseDeletesNothing(t *testing.T) {
 	beat(clone, "test1")
 	beat(clone, "test2") // it knows test1, which is as new
 	twin := newBench(t, func(c *settings) { c.Registry, c.Stores[0].Backend = clone, original.store })
-	testkit.Must(t, twin.Delete(t.Context(), deleted))
+	testkit.Must(t, twin.Deleter.Delete(t.Context(), deleted))
 	if _, err := twin.reg.Get(t.Context(), deleted.ID); image.KindOf(err) != image.NotFound {
 		t.Errorf("the record of the copy: %v", err)
 	}
-	reaper := registry.Reaper{Uploads: clone, Deleter: twin.Service, Log: slog.New(slog.DiscardHandler)}
+	reaper := registry.Reaper{Uploads: clone, Deleter: twin.Deleter, Log: slog.New(slog.DiscardHandler)}
 	clone.PassDays()
 	for what, run := range map[string]func() error{
 		"reaper":   func() error { _, err := reaper.RunOnce(t.Context()); return err },
-		"scrubber": func() error { _, err := twin.Scrub(t.Context(), 0); return err },
-		"sweeper":  func() error { _, err := twin.Sweep(t.Context(), 0); return err },
-		"worker":   func() error { _, err := twin.SweepHere(t.Context(), "main", 0); return err },
+		"scrubber": func() error { _, err := twin.Deleter.Scrub(t.Context(), 0); return err },
+		"sweeper":  func() error { _, err := twin.Deleter.Sweep(t.Context(), 0); return err },
+		"worker":   func() error { _, err := twin.Deleter.SweepHere(t.Context(), "main", 0); return err },
 	} {
 		if err := run(); !errors.Is(err, registry.ErrCopiedDatabase) {
 			t.Errorf("%s of the copy: %v", what, err)
@@ -95,7 +95,7 @@ func TestCopyOfDatabaseDeletesNothing(t *testing.T) {
 	// The original has a new node, too. It sees the heartbeat of n1.
 	beat(db, "n2")
 	beat(db, "n1")
-	testkit.Must(t, original.Delete(t.Context(), left))
+	testkit.Must(t, original.Deleter.Delete(t.Context(), left))
 	if n := original.store.Len(); n != 2 {
 		t.Errorf("the original has %d objects", n)
 	}

@@ -1,6 +1,17 @@
 // Package operations uploads, downloads, copies and deletes images. It is above the cache: it reads through it and gives it the
 // chunks of uploads. It knows nothing about HTTP. Package origin, below the cache, reads the image stores.
 //
+// The package has five parts. Each one uses only parts below it in this list:
+//
+//   - Downloader finds and opens the data of an image (data.go). It uses no other part.
+//   - Copier copies, converts, renames and verifies stored data (copy.go).
+//   - Uploader writes new objects (upload.go).
+//   - Locations records the locations that callers add or remove (locate.go).
+//   - Deleter removes images and data (delete.go).
+//
+// A download stays in data.go until its first byte: Downloader.Data asks origin.Resolver for a location. Data.Download
+// then opens the object of this location in the cache, or tries the next location.
+//
 // An upload passes through these steps: the registry notes an attempt with a lease. The body is read once; each buffer goes to
 // the hashes, to the format inspection, to the store and to the cache. When the store has committed the object, the registry
 // makes the image active, and the cache publishes the chunks.

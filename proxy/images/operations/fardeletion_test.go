@@ -21,12 +21,12 @@ type workedStore struct {
 
 func (s *workedStore) Dispose(ctx context.Context, up registry.Upload) error {
 	s.calls++
-	return s.worker.DisposeHere(ctx, up)
+	return s.worker.Deleter.DisposeHere(ctx, up)
 }
 
 func (s *workedStore) Sweep(ctx context.Context, idle time.Duration) (registry.Report, error) {
 	s.calls++
-	return s.worker.SweepHere(ctx, "main", idle)
+	return s.worker.Deleter.SweepHere(ctx, "main", idle)
 }
 
 // newCaller returns a node with a far store. Its worker only stands in for the nodes of the zone.
@@ -49,11 +49,11 @@ func TestWorkerDeletesOnlyDataOfDeletedImage(t *testing.T) {
 	}
 	up, _, err := far.worker.reg.LoadUpload(t.Context(), <-far.worker.reg.begun)
 	testkit.Must(t, err)
-	expect("the word of a peer", 1, 2, caller.dispose(t.Context(), up))
-	expect("a deletion", 2, 1, caller.Delete(t.Context(), first))
+	expect("the word of a peer", 1, 2, caller.Deleter.dispose(t.Context(), up))
+	expect("a deletion", 2, 1, caller.Deleter.Delete(t.Context(), first))
 	caller.stores.ByID("main").ReadOnly = true
-	expect("a deletion in a read-only store", 2, 1, caller.Delete(t.Context(), second))
-	expect("an upload in a read-only store", 2, 1, caller.dispose(t.Context(), up))
+	expect("a deletion in a read-only store", 2, 1, caller.Deleter.Delete(t.Context(), second))
+	expect("an upload in a read-only store", 2, 1, caller.Deleter.dispose(t.Context(), up))
 }
 
 func TestWorkerSweepsOnlyIdleObjectsOfWritableStore(t *testing.T) {
@@ -69,10 +69,10 @@ func TestWorkerSweepsOnlyIdleObjectsOfWritableStore(t *testing.T) {
 		for _, b := range []*bench{caller, far.worker} {
 			b.stores.ByID("main").ReadOnly = b == c.readOnly
 		}
-		if r, err := caller.Sweep(t.Context(), c.idle); err != nil || r.Done != c.removed || far.calls != c.calls {
+		if r, err := caller.Deleter.Sweep(t.Context(), c.idle); err != nil || r.Done != c.removed || far.calls != c.calls {
 			t.Fatalf("%+v: %+v after %d calls, %v", c, r, far.calls, err)
 		}
 	}
-	_, err = far.worker.SweepHere(t.Context(), "unknown", 0)
+	_, err = far.worker.Deleter.SweepHere(t.Context(), "unknown", 0)
 	testkit.Must(t, err)
 }

@@ -29,14 +29,11 @@ func asFarStore(st *origin.Store) (farStore, bool) {
 func (a *attempt) writesItself() bool {
 	_, isFar := asFarStore(a.st)
 	_, hasWorker := a.out.(backends.RemoteWriter)
-	//mutate:replace TestUploadKnowsWhoseAccessItUses !isFar => (!isFar && false)
-	//mutate:replace TestUploadKnowsWhoseAccessItUses a.out != nil => true
-	//mutate:replace TestUploadKnowsWhoseAccessItUses !hasWorker => hasWorker
 	return !isFar || a.out != nil && !hasWorker
 }
 
 // canRemove reports whether this node removes the data of a location, itself or through a node of the store's zone.
-func (s *Service) canRemove(ctx context.Context, l image.Location) (bool, error) {
+func (s *Deleter) canRemove(ctx context.Context, l image.Location) (bool, error) {
 	if _, ok := asFarStore(s.stores.Of(l)); ok {
 		return true, nil
 	}
@@ -44,7 +41,7 @@ func (s *Service) canRemove(ctx context.Context, l image.Location) (bool, error)
 }
 
 // dispose deletes the object of an ended upload if the registry permits it.
-func (s *Service) dispose(ctx context.Context, up registry.Upload) error {
+func (s *Deleter) dispose(ctx context.Context, up registry.Upload) error {
 	up, err := s.assignStore(ctx, up)
 	if err != nil || up.Node == registry.UnknownNode {
 		return err
@@ -52,23 +49,23 @@ func (s *Service) dispose(ctx context.Context, up registry.Upload) error {
 	if far, ok := asFarStore(s.stores.ByID(up.Store)); ok {
 		return far.Dispose(ctx, up)
 	}
-	_, err = registry.Disposer{Uploads: s.cfg.Registry, Deleter: s, Access: s.resolver.Reach()}.Dispose(ctx, up)
+	_, err = registry.Disposer{Uploads: s.registry, Deleter: s, Access: s.resolver.Reach()}.Dispose(ctx, up)
 	return err
 }
 
 // DisposeHere deletes the object of an ended upload with the configuration of this node, if the registry permits it.
-func (s *Service) DisposeHere(ctx context.Context, up registry.Upload) error {
+func (s *Deleter) DisposeHere(ctx context.Context, up registry.Upload) error {
 	access := s.resolver.Reach()
 	access.Stores = []string{up.Store}
 	ctx = registry.WithBulkDeletion(ctx) // the other node may be a scrubber
-	_, err := registry.Disposer{Uploads: s.cfg.Registry, Deleter: s, Access: access}.Dispose(ctx, up)
+	_, err := registry.Disposer{Uploads: s.registry, Deleter: s, Access: access}.Dispose(ctx, up)
 	return err
 }
 
 // SweepHere is Sweep for one store, with the configuration of this node.
-func (s *Service) SweepHere(ctx context.Context, store string, idle time.Duration) (r registry.Report, err error) {
+func (s *Deleter) SweepHere(ctx context.Context, store string, idle time.Duration) (r registry.Report, err error) {
 	//mutate:false TestCopyOfDatabaseDeletesNothing
-	if err := s.cfg.Registry.CheckMember(ctx); err != nil {
+	if err := s.registry.CheckMember(ctx); err != nil {
 		return r, err
 	}
 	//mutate:replace TestWorkerSweepsOnlyIdleObjectsOfWritableStore !st.ReadOnly => true

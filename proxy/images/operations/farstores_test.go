@@ -33,9 +33,9 @@ func TestSnapshotGoesToTheClusterWithItsFSID(t *testing.T) {
 	})
 	m := b.queued(nil)
 	b.store.Replace(m.ID, []byte("bytes"))
-	p, err := b.Locate("mem://m/"+m.ID, nil)
+	p, err := b.Locations.Locate("mem://m/"+m.ID, nil)
 	testkit.Must(t, err)
-	if p, err = b.DetermineSize(t.Context(), p, m, false); err != nil || p.Metadata[image.StoreKey] != "site" || p.Size != 5 {
+	if p, err = b.Locations.DetermineSize(t.Context(), p, m, false); err != nil || p.Metadata[image.StoreKey] != "site" || p.Size != 5 {
 		t.Errorf("%v with %d bytes: %v", p.Metadata, p.Size, err)
 	}
 }
@@ -58,7 +58,7 @@ func TestSnapshotGoesToNoOtherCluster(t *testing.T) {
 		}
 	})
 	for url, found := range map[string]bool{"east": true, "west": true, "other pool": false, "unknown": false} {
-		st := b.findCluster(t.Context(), NewLocation{URL: image.Secret(url), Direct: true}, "id")
+		st := b.Locations.findCluster(t.Context(), NewLocation{URL: image.Secret(url), Direct: true}, "id")
 		if (st != nil) != found || found && st.ID != url {
 			t.Errorf("%s: %+v", url, st)
 		}

@@ -29,9 +29,11 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // geometry is small, so that a few hundred bytes are several chunks.
 var geometry = chunk.Geometry{ChunkSize: 64, ChunksPerExtent: 2}
 
-// bench is a service with a registry on SQLite, and with a store and a cache in memory.
+// bench is a Set with a registry on SQLite, and with a store and a cache in memory.
 type bench struct {
-	*Service
+	*Set
+	cfg    Config
+	stores *origin.Stores
 	t      *testing.T
 	reg    *faulty
 	store  *mem.Store
@@ -39,7 +41,7 @@ type bench struct {
 	origin *origin.Parts
 }
 
-// settings are the configurations of a Service, of its origin.Parts and of the stores.
+// settings are the configurations of the Set, of the origin and of the stores.
 type settings struct {
 	Config
 	Registry     registry.Registry // for all parts
@@ -83,7 +85,8 @@ func newBench(t *testing.T, change func(*settings)) *bench {
 		Stores: c.Config.Stores, Cache: b.cache, Limit: c.HashLimit, Geometry: geometry,
 		HashAlgo: c.HashAlgo, Clustered: c.Clustered, LeaseTime: 3 * c.LeaseRenew, Log: c.Log,
 	})
-	if b.Service, err = New(c.Config); err != nil {
+	b.cfg, b.stores = c.Config, c.Config.Stores
+	if b.Set, err = New(c.Config); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -101,7 +104,7 @@ func (b *bench) queued(change func(*image.Image)) image.Image {
 }
 
 func (b *bench) upload(m image.Image, body io.Reader, announced int64) (image.Image, error) {
-	return b.Upload(b.t.Context(), Upload{Image: m, Body: body, Announced: announced})
+	return b.Uploader.Upload(b.t.Context(), Upload{Image: m, Body: body, Announced: announced})
 }
 
 // clean checks that a failed upload left no data, and that the image is queued.
@@ -129,7 +132,7 @@ func (b *bench) foreign(data []byte, change func(*image.Image)) image.Image {
 }
 
 func (b *bench) read(m image.Image) ([]byte, error) {
-	d, err := b.Data(b.t.Context(), m)
+	d, err := b.Downloader.Data(b.t.Context(), m)
 	if err != nil {
 		return nil, err
 	}

@@ -45,7 +45,7 @@ func (b *bench) filled(data []byte) image.Image {
 // reap runs the reaper of a node once.
 func (b *bench) reap() registry.Report {
 	b.t.Helper()
-	r := registry.Reaper{Uploads: b.reg, Deleter: b.Service, Access: b.origin.Resolver.Reach(), Log: slog.New(slog.DiscardHandler)}
+	r := registry.Reaper{Uploads: b.reg, Deleter: b.Deleter, Access: b.origin.Resolver.Reach(), Log: slog.New(slog.DiscardHandler)}
 	rep, err := r.RunOnce(b.t.Context())
 	testkit.Must(b.t, err)
 	return rep
@@ -90,7 +90,7 @@ func TestNodeWithFolderDeletesFile(t *testing.T) {
 	n1, n2 := folders(t)
 	m := n1.filled(backendtest.MakeData(1000))
 	n2.store.Replace(object(m), []byte("another file of that name"))
-	testkit.Must(t, n2.Delete(t.Context(), m))
+	testkit.Must(t, n2.Deleter.Delete(t.Context(), m))
 	if rep := n2.reap(); rep.Done != 0 {
 		t.Errorf("the reaper of the other node: %+v", rep)
 	}
@@ -108,13 +108,13 @@ func TestNodeWithFolderDeletesFile(t *testing.T) {
 // Any node can remove the record of a copy in the folder of another node.
 func TestOtherNodeCanDeleteCopyInPrivateFolder(t *testing.T) {
 	n1, n2 := folders(t)
-	m, err := n2.Upload(t.Context(), Upload{Image: n2.queued(nil), Body: bytes.NewReader(backendtest.MakeData(1000)), Announced: 1000, Store: "both"})
+	m, err := n2.Uploader.Upload(t.Context(), Upload{Image: n2.queued(nil), Body: bytes.NewReader(backendtest.MakeData(1000)), Announced: 1000, Store: "both"})
 	testkit.Must(t, err)
-	testkit.Must(t, n1.Copy(t.Context(), m, "main", func(int) {}))
+	testkit.Must(t, n1.Copier.Copy(t.Context(), m, "main", func(int) {}))
 	if m, err = n1.reg.Get(t.Context(), m.ID); err != nil || len(m.Locations) != 2 || n1.store.Len() != 2 {
 		t.Fatalf("%v %v", m.Locations, err)
 	}
-	testkit.Must(t, n2.DeleteFromStore(t.Context(), m, "main"))
+	testkit.Must(t, n2.Deleter.DeleteFromStore(t.Context(), m, "main"))
 	n2.reap()
 	if n1.store.Len() != 2 {
 		t.Error("the other node removed the file")
@@ -159,7 +159,7 @@ func TestReaperSkipsInaccessibleStores(t *testing.T) {
 				change(c)
 			})
 			n2.reg = n1.reg
-			testkit.Must(t, n2.Delete(t.Context(), n1.filled(backendtest.MakeData(1000))))
+			testkit.Must(t, n2.Deleter.Delete(t.Context(), n1.filled(backendtest.MakeData(1000))))
 			if rep := n2.reap(); rep.Done != 0 || n1.store.Len() != 1 {
 				t.Errorf("the reaper of the other node: %+v, %d files", rep, n1.store.Len())
 			}

@@ -24,8 +24,8 @@ func isObstacle(ctx context.Context, err error) bool {
 const maxReason = 255
 
 // explainObstacle returns a text for users. The log gets the whole error, whose causes may contain internal details.
-func (s *Service) explainObstacle(ctx context.Context, imageID string, obstacle error) string {
-	s.cfg.Log.InfoContext(ctx, "an image keeps its qcow2 file, because it can't become a raw disk", "image", imageID, "error", obstacle)
+func (s *Uploader) explainObstacle(ctx context.Context, imageID string, obstacle error) string {
+	s.log.InfoContext(ctx, "an image keeps its qcow2 file, because it can't become a raw disk", "image", imageID, "error", obstacle)
 	known, ok := errors.AsType[*image.Error](obstacle)
 	if !ok || known.Kind == image.Internal {
 		return "The conversion has failed because of an internal error."
@@ -34,16 +34,16 @@ func (s *Service) explainObstacle(ctx context.Context, imageID string, obstacle 
 }
 
 // NoteObstacle stores in the record why an active image has kept its qcow2 file. Errors are only logged.
-func (s *Service) NoteObstacle(ctx context.Context, imageID string, obstacle error) {
-	reason := s.explainObstacle(ctx, imageID, obstacle)
-	_, err := s.cfg.Registry.Update(ctx, imageID, func(m *image.Image) error {
+func (s *Copier) NoteObstacle(ctx context.Context, imageID string, obstacle error) {
+	reason := s.uploader.explainObstacle(ctx, imageID, obstacle)
+	_, err := s.registry.Update(ctx, imageID, func(m *image.Image) error {
 		if CheckConvertible(*m) == nil {
 			m.SetNotConverted(reason)
 		}
 		return nil
 	})
 	if err != nil && image.KindOf(err) != image.NotFound {
-		s.cfg.Log.WarnContext(ctx, "the record of an image does not say why the image was not converted", "image", imageID, "error", err)
+		s.log.WarnContext(ctx, "the record of an image does not say why the image was not converted", "image", imageID, "error", err)
 	}
 }
 
@@ -70,11 +70,11 @@ func (a *attempt) keepFile(ctx context.Context, o stored, obstacle error) (image
 		if !isObstacle(ctx, err) {
 			return image.Image{}, err
 		}
-		a.s.cfg.Log.WarnContext(ctx, "the data of an image keeps a random name: run glimpse store rename", "image", a.up.ImageID, "error", err)
+		a.s.log.WarnContext(ctx, "the data of an image keeps a random name: run glimpse store rename", "image", a.up.ImageID, "error", err)
 	}
 	// The second upload has ended the reservation of this one.
 	if err := registry.OutlastOutage(ctx, func() error {
-		_, err := a.s.cfg.Quotas.Reserve(ctx, a.up.Token, a.u.Image.OwnerID(), o.size)
+		_, err := a.s.quotas.Reserve(ctx, a.up.Token, a.u.Image.OwnerID(), o.size)
 		return err
 	}); err != nil {
 		return image.Image{}, err

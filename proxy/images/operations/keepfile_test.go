@@ -144,7 +144,7 @@ func TestUserKeepsTheFileWithOneProperty(t *testing.T) {
 	if err != nil || *m.DiskFormat != "qcow2" || CheckConvertible(m) == nil {
 		t.Errorf("%+v, %v", m, err)
 	}
-	if _, err := b.Convert(t.Context(), m, nil); !errors.Is(err, image.ErrKeepsOriginal) {
+	if _, err := b.Copier.Convert(t.Context(), m, nil); !errors.Is(err, image.ErrKeepsOriginal) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -174,13 +174,13 @@ func TestOperatorLimitsTheConversion(t *testing.T) {
 // The only place of project a is taken. Its next upload waits until its client leaves, and that of project b does not wait.
 func TestConversionEndsWithItsClient(t *testing.T) {
 	b := newBench(t, rawStore)
-	if !b.conversions.Take("a") {
+	if !b.Uploader.conversions.Take("a") {
 		t.Fatal("no place is free")
 	}
 	file := origintest.MakeQcow2(makeDisk())
 	upload := func(project string, hasLeft func() bool) image.Image {
 		queued := b.queued(func(m *image.Image) { m.DiskFormat, m.Owner = new("qcow2"), &project })
-		m, err := b.Upload(t.Context(), Upload{Image: queued, Body: bytes.NewReader(file), Announced: -1, HasLeft: hasLeft})
+		m, err := b.Uploader.Upload(t.Context(), Upload{Image: queued, Body: bytes.NewReader(file), Announced: -1, HasLeft: hasLeft})
 		testkit.Must(t, err)
 		return m
 	}
@@ -190,7 +190,7 @@ func TestConversionEndsWithItsClient(t *testing.T) {
 	if other.DiskFormat == nil || *other.DiskFormat != "raw" {
 		t.Fatalf("the image of the other project: %+v", other)
 	}
-	testkit.Must(t, b.Delete(t.Context(), other))
+	testkit.Must(t, b.Deleter.Delete(t.Context(), other))
 	b.checkKeptFile(m, file, "disconnected")
 }
 
@@ -217,7 +217,7 @@ func TestCopyReservesBeforeItConverts(t *testing.T) {
 			c.Quotas = quota.New(quota.Config{Registry: c.Registry, Storage: limit})
 		})
 		before, _ := uploadQcow2(t, b, disk)
-		err := b.Copy(t.Context(), before, "other", nil)
+		err := b.Copier.Copy(t.Context(), before, "other", nil)
 		m := b.record(before.ID)
 		reason := m.Properties[image.NotConvertedProperty]
 		switch want {
@@ -240,20 +240,20 @@ func TestCopyReservesBeforeItConverts(t *testing.T) {
 func TestFormerFileIsReadableUntilItIsDeleted(t *testing.T) {
 	b := newBench(t, nil)
 	before, file := uploadQcow2(t, b, makeDisk())
-	m, err := b.Convert(t.Context(), before, nil)
+	m, err := b.Copier.Convert(t.Context(), before, nil)
 	testkit.Must(t, err)
 	if got, want := m.UploadedFile(), describeFile(before, int64(len(file)), ""); got != want || got.Checksum != md5Of(file) {
 		t.Errorf("got %+v", got)
 	}
 	b.origin.Resolver.Forget(before.Locations[0].ID)
-	former, err := b.BeforeConversion(t.Context(), m)
+	former, err := b.Downloader.BeforeConversion(t.Context(), m)
 	testkit.Must(t, err)
 	if got, err := b.read(former); err != nil || !bytes.Equal(got, file) || etag(former) != etag(before) {
 		t.Errorf("%d bytes, %v, %s", len(got), err, etag(former))
 	}
-	testkit.Must(t, b.Delete(t.Context(), m))
+	testkit.Must(t, b.Deleter.Delete(t.Context(), m))
 	b.reap()
-	if _, err := b.BeforeConversion(t.Context(), m); !errors.Is(err, origin.ErrFormerFileGone) || b.store.Len() != 0 {
+	if _, err := b.Downloader.BeforeConversion(t.Context(), m); !errors.Is(err, origin.ErrFormerFileGone) || b.store.Len() != 0 {
 		t.Errorf("%v; %d objects", err, b.store.Len())
 	}
 }

@@ -36,7 +36,7 @@ func TestHashesFollowUpload(t *testing.T) {
 			t.Errorf("after the upload: %v", m)
 		}
 		checkManifest(t, b, m, data)
-		before, err := b.Data(t.Context(), m)
+		before, err := b.Downloader.Data(t.Context(), m)
 		if err != nil || before.ETag != "" || before.ImageHash() != "" || b.cache.published[before.Object().Key] == nil {
 			t.Errorf("%s: %v, ETag %s, hash %s", before.Object().Key, err, before.ETag, before.ImageHash())
 		}
@@ -50,7 +50,7 @@ func TestHashesFollowUpload(t *testing.T) {
 		if m.HashValue == nil || *m.HashValue != want || *m.HashAlgo != "sha512" || *m.Checksum != md5Of(data) {
 			t.Errorf("after the queue: %v", m)
 		}
-		after, err := b.Data(t.Context(), m)
+		after, err := b.Downloader.Data(t.Context(), m)
 		if err != nil || after.Object().Key != before.Object().Key || after.ImageHash() != "sha512:"+want {
 			t.Errorf("the key was %s, it is %s, the hash is %s, %v", before.Object().Key, after.Object().Key, after.ImageHash(), err)
 		}

@@ -3,6 +3,7 @@ package operations
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/proxy/access/quota"
+	"glimpse/proxy/images/hashing"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -32,10 +35,23 @@ var errOwnObject = errors.New("the location names an object of the store, which 
 // invalidLocation hides the cause. Otherwise users could explore the network by adding locations.
 func invalidLocation(err error) error { return image.Wrap(image.Invalid, err, "Invalid location") }
 
+// Locations checks and records the locations that callers add or remove, and keeps the access rights of their data.
+type Locations struct {
+	deleter *Deleter
+
+	// See Config.
+	registry Registry
+	stores   *origin.Stores
+	hashing  *hashing.Service
+	limits   image.Limits
+	quotas   *quota.Service
+	log      *slog.Logger
+}
+
 // Locate finds the store for a URL. It prefers the store that contains the object, then the store that the metadata names, and
 // then any store that supports the scheme. It sends no request. It refuses schemes that are not open to callers, because they
 // could give access to files or credentials of this node.
-func (s *Service) Locate(url string, metadata map[string]string) (NewLocation, error) {
+func (s *Locations) Locate(url string, metadata map[string]string) (NewLocation, error) {
 	scheme, _, ok := strings.Cut(url, "://")
 	scheme = strings.ToLower(scheme)
 	if !ok {
@@ -57,7 +73,9 @@ func (s *Service) Locate(url string, metadata map[string]string) (NewLocation, e
 
 // DetermineSize asks the store for the size of data that a caller wants to add to image m. For untrusted callers, it
 // uses only the credentials in the URL, and refuses data that they may not read.
-func (s *Service) DetermineSize(ctx context.Context, p NewLocation, m image.Image, trusted bool) (NewLocation, error) {
+func (s *Locations) DetermineSize(
+	ctx context.Context, p NewLocation, m image.Image, trusted bool,
+) (NewLocation, error) {
 	ctx, cancel := context.WithTimeout(backends.WithProposedLocation(ctx), sizeTimeout)
 	defer cancel()
 	if st := s.findCluster(ctx, p, m.ID); st != nil {
@@ -77,8 +95,8 @@ func (s *Service) DetermineSize(ctx context.Context, p NewLocation, m image.Imag
 		return p, invalidLocation(err)
 	case info.Size <= 0: // unknown or empty
 		return p, invalidLocation(nil)
-	case info.Size > s.cfg.Limits.SizeCap:
-		return p, s.tooLarge()
+	case info.Size > s.limits.SizeCap:
+		return p, tooLarge(s.limits)
 	}
 	p.Size, p.Validator = info.Size, info.Validator
 	return p, nil
@@ -86,7 +104,7 @@ func (s *Service) DetermineSize(ctx context.Context, p NewLocation, m image.Imag
 
 // findCluster returns the store of a snapshot that several stores claim, or nil. Sites often have pools with the same name,
 // and only the cluster knows its fsid if the Ceph configuration lacks it.
-func (s *Service) findCluster(ctx context.Context, p NewLocation, imageID string) *origin.Store {
+func (s *Locations) findCluster(ctx context.Context, p NewLocation, imageID string) *origin.Store {
 	owners := slices.DeleteFunc(s.stores.Known(), func(st origin.Store) bool {
 		return !p.Direct || st.Zone == "" || st.Owns == nil || !st.Owns(backends.NewLocator(p.URL.Reveal()))
 	})
@@ -115,7 +133,7 @@ func (s *Service) findCluster(ctx context.Context, p NewLocation, imageID string
 // checkReadable returns an error if users may not add the location to image m. The node reads the configured stores
 // with its own credentials. There, they may add only the object that Nova writes for this image, under Nova's URL.
 // Elsewhere, they may not add the data of another owner's image.
-func (s *Service) checkReadable(ctx context.Context, p NewLocation, m image.Image) error {
+func (s *Locations) checkReadable(ctx context.Context, p NewLocation, m image.Image) error {
 	if p.Anonymous {
 		return nil
 	}
@@ -136,7 +154,7 @@ func (s *Service) checkReadable(ctx context.Context, p NewLocation, m image.Imag
 	if m.Owner != nil {
 		project = *m.Owner
 	}
-	others, err := s.cfg.Registry.IsReferencedByOthers(ctx, p.Location, project)
+	others, err := s.registry.IsReferencedByOthers(ctx, p.Location, project)
 	//mutate:replace proxy/api.TestLocationOfAnotherProjectsImageIsRefused && others => && others && false
 	if err == nil && others {
 		err = invalidLocation(nil)
@@ -147,17 +165,19 @@ func (s *Service) checkReadable(ctx context.Context, p NewLocation, m image.Imag
 // UpdateLocations changes the locations of an image with fn, like Registry.Update. It stores the sizes and validators
 // of new ones, and deletes the data of removed ones unless another image uses it. With hash, the data is hashed
 // later.
-func (s *Service) UpdateLocations(ctx context.Context, id string, places []NewLocation, hash bool, fn func(*image.Image) error) (image.Image, error) {
+func (s *Locations) UpdateLocations(
+	ctx context.Context, id string, places []NewLocation, hash bool, fn func(*image.Image) error,
+) (image.Image, error) {
 	var wish registry.Job
 	//mutate:false TestHashingContinuesAfterCrash
 	if hash {
 		var err error
-		if wish, err = s.cfg.Hashing.Request(ctx, id); err != nil {
+		if wish, err = s.hashing.Request(ctx, id); err != nil {
 			return image.Image{}, err
 		}
 	}
 	var before []image.Location
-	m, err := s.cfg.Quotas.Update(ctx, s.cfg.Registry, id, func(m *image.Image) error {
+	m, err := s.quotas.Update(ctx, s.registry, id, func(m *image.Image) error {
 		before = slices.Clone(m.Locations)
 		return fn(m)
 	})
@@ -169,17 +189,17 @@ func (s *Service) UpdateLocations(ctx context.Context, id string, places []NewLo
 	s.pinNew(after, m, before, places)
 	for _, l := range before {
 		if !slices.ContainsFunc(m.Locations, func(n image.Location) bool { return n.ID == l.ID }) {
-			s.deleteDataOrDefer(after, m, l)
+			s.deleter.deleteDataOrDefer(after, m, l)
 		}
 	}
 	if hash {
-		s.cfg.Hashing.Release(after, wish)
+		s.hashing.Release(after, wish)
 	}
 	return m, nil
 }
 
 // pinNew stores the sizes and validators of new locations. Otherwise the first read determines them.
-func (s *Service) pinNew(ctx context.Context, m image.Image, before []image.Location, places []NewLocation) {
+func (s *Locations) pinNew(ctx context.Context, m image.Image, before []image.Location, places []NewLocation) {
 	for _, l := range m.Locations {
 		old := slices.ContainsFunc(before, func(b image.Location) bool { return b.ID == l.ID })
 		i := slices.IndexFunc(places, func(p NewLocation) bool { return p.URL == l.URL })
@@ -187,8 +207,8 @@ func (s *Service) pinNew(ctx context.Context, m image.Image, before []image.Loca
 			continue
 		}
 		p := registry.Pin{LocationID: l.ID, Size: places[i].Size, Validator: places[i].Validator}
-		if _, err := s.cfg.Registry.SavePin(ctx, p); err != nil {
-			s.cfg.Log.Warn("the size of a new location was not saved; it is determined again at the first read", "image", m.ID, "location", l.ID, "error", err)
+		if _, err := s.registry.SavePin(ctx, p); err != nil {
+			s.log.Warn("the size of a new location was not saved; it is determined again at the first read", "image", m.ID, "location", l.ID, "error", err)
 		}
 	}
 }

@@ -34,9 +34,9 @@ func TestUsersCanNotAddObjectsOfStores(t *testing.T) {
 
 func (b *bench) checkAdded(url string, m image.Image, trusted bool, want image.Kind) {
 	b.t.Helper()
-	p, err := b.Locate(url, nil)
+	p, err := b.Locations.Locate(url, nil)
 	if err == nil {
-		_, err = b.DetermineSize(b.t.Context(), p, m, trusted)
+		_, err = b.Locations.DetermineSize(b.t.Context(), p, m, trusted)
 	}
 	if want == 0 && err != nil || want != 0 && image.KindOf(err) != want {
 		b.t.Errorf("%s, trusted=%t: %v", url, trusted, err)

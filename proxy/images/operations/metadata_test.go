@@ -23,7 +23,7 @@ func TestStoreMetadataIsRecorded(t *testing.T) {
 	})
 	m, err := b.upload(b.queued(nil), bytes.NewReader([]byte("data")), -1)
 	testkit.Must(t, err)
-	testkit.Must(t, b.Copy(t.Context(), m, "second", nil))
+	testkit.Must(t, b.Copier.Copy(t.Context(), m, "second", nil))
 	if m, err = b.reg.Get(t.Context(), m.ID); err != nil || len(m.Locations) != 2 {
 		t.Fatalf("%d locations, %v", len(m.Locations), err)
 	}

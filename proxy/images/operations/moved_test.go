@@ -71,7 +71,7 @@ func beginDownload(t *testing.T, share string, stored, recorded []byte) *running
 
 func (d *runningDownload) begin() {
 	var err error
-	d.found, err = d.Data(d.t.Context(), d.m, "main")
+	d.found, err = d.Downloader.Data(d.t.Context(), d.m, "main")
 	testkit.Must(d.t, err)
 	d.body, err = d.found.Open(d.t.Context(), 0, d.found.Size)
 	testkit.Must(d.t, err)
@@ -80,17 +80,17 @@ func (d *runningDownload) begin() {
 	testkit.Must(d.t, err)
 }
 
-func (d *runningDownload) copy() { testkit.Must(d.t, d.Copy(d.t.Context(), d.m, "other", nil)) }
+func (d *runningDownload) copy() { testkit.Must(d.t, d.Copier.Copy(d.t.Context(), d.m, "other", nil)) }
 
 // addCopy adds a copy as a Glance does, and prepares the downloads as a move does.
 func (d *runningDownload) addCopy(data []byte) error {
 	d.m = origintest.AddLocation(d.t, d.reg, d.m, "other", d.other, data)
-	return d.PrepareDownloads(d.t.Context(), d.m, d.m.Locations[0], d.m.Locations[1])
+	return d.Copier.PrepareDownloads(d.t.Context(), d.m, d.m.Locations[0], d.m.Locations[1])
 }
 
 // finish removes the old copy, and returns the rest of the download.
 func (d *runningDownload) finish() ([]byte, error) {
-	testkit.Must(d.t, d.DeleteFromStore(d.t.Context(), d.m, "main"))
+	testkit.Must(d.t, d.Deleter.DeleteFromStore(d.t.Context(), d.m, "main"))
 	var rest bytes.Buffer
 	_, err := d.body.WriteTo(&rest)
 	return rest.Bytes(), err

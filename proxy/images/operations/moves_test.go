@@ -122,7 +122,7 @@ func (c *movingCloud) work(what, imageID, store string) error {
 	case "upload":
 		m := c.queued(nil)
 		c.images = append(c.images, m.ID)
-		_, err := c.Upload(ctx, Upload{Image: m, Store: store, Body: strings.NewReader(m.ID), Announced: -1})
+		_, err := c.Uploader.Upload(ctx, Upload{Image: m, Store: store, Body: strings.NewReader(m.ID), Announced: -1})
 		return err
 	case "check":
 		_, err := c.check()
@@ -138,12 +138,12 @@ func (c *movingCloud) work(what, imageID, store string) error {
 	case err != nil:
 		return err
 	case what == "copy":
-		return c.Copy(ctx, m, store, nil)
+		return c.Copier.Copy(ctx, m, store, nil)
 	case what == "leave":
-		return c.DeleteFromStore(ctx, m, store)
+		return c.Deleter.DeleteFromStore(ctx, m, store)
 	case what == "delete":
-		return c.Delete(ctx, m)
-	case len(copies) > 0 && c.IsReplaceable(m, copies[0]):
+		return c.Deleter.Delete(ctx, m)
+	case len(copies) > 0 && c.stores.IsReplaceable(m, copies[0]):
 		return c.repair(m, copies[0])
 	}
 	return nil
@@ -154,7 +154,7 @@ func (c *movingCloud) repair(m image.Image, l image.Location) error {
 	if err != nil {
 		return err
 	}
-	return c.StoreAgain(c.t.Context(), m, l, target, true, func(_ context.Context, w io.Writer) error {
+	return c.Copier.StoreAgain(c.t.Context(), m, l, target, true, func(_ context.Context, w io.Writer) error {
 		_, err := io.WriteString(w, m.ID)
 		return err
 	})
@@ -164,7 +164,7 @@ func (c *movingCloud) repair(m image.Image, l image.Location) error {
 func (c *movingCloud) check() (unused int, err error) {
 	checker := consistency.Checker{
 		Registry: c.db, Stores: c.stores, NodeID: "n1", DeleteUnused: true,
-		IsElsewhere: c.origin.Resolver.IsOnOtherNode, MayDelete: c.twins.MayDelete,
+		IsElsewhere: c.origin.Resolver.IsOnOtherNode, MayDelete: c.Deleter.twins.MayDelete,
 		Found:             func(p consistency.Problem) { unused += strings.Count(p.What, "no image uses") },
 		CountUnusedCached: func(context.Context, time.Duration) (int, error) { return 0, nil },
 		CheckName:         func(context.Context, string, string) (none consistency.NameProblem, _ error) { return none, nil },
@@ -174,9 +174,9 @@ func (c *movingCloud) check() (unused int, err error) {
 }
 
 func (c *movingCloud) passDays() error {
-	_, err := c.Scrub(c.t.Context(), -time.Hour)
+	_, err := c.Deleter.Scrub(c.t.Context(), -time.Hour)
 	testkit.Must(c.t, err)
-	reaper := registry.Reaper{Uploads: c.db, Deleter: c, Access: c.origin.Resolver.Reach(), Log: slog.New(slog.DiscardHandler)}
+	reaper := registry.Reaper{Uploads: c.db, Deleter: c.Deleter, Access: c.origin.Resolver.Reach(), Log: slog.New(slog.DiscardHandler)}
 	c.db.ExpireUploadLeases()
 	_, _ = reaper.RunOnce(c.t.Context()) // the second run repeats what has failed
 	c.db.PassDays()

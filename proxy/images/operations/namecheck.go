@@ -35,12 +35,12 @@ func (r NameReport) String() string { return r.Problem + "; " + r.Action }
 
 // CheckName asks the store and the database about Glance's name, and changes nothing. The report is empty for a store in
 // which Rename does not work.
-func (s *Service) CheckName(ctx context.Context, m image.Image, store string) (NameReport, error) {
+func (s *Copier) CheckName(ctx context.Context, m image.Image, store string) (NameReport, error) {
 	source, named, err := s.findNames(ctx, m, store)
 	if err != nil || source.ID == 0 {
 		return NameReport{}, err
 	}
-	c := nameCheck{Service: s, imageID: m.ID, st: s.stores.Of(source), report: NameReport{source: source}}
+	c := nameCheck{s: s, imageID: m.ID, st: s.stores.Of(source), report: NameReport{source: source}}
 	if named.ID != 0 {
 		err = c.checkLocation(ctx, named)
 	} else {
@@ -51,9 +51,9 @@ func (s *Service) CheckName(ctx context.Context, m image.Image, store string) (N
 
 // FindNameWarning is CheckName for the current record of an image. The report is empty unless programs that use the name get
 // wrong data, or have lost the data.
-func (s *Service) FindNameWarning(ctx context.Context, imageID, store string) (NameReport, error) {
+func (s *Copier) FindNameWarning(ctx context.Context, imageID, store string) (NameReport, error) {
 	var r NameReport
-	m, err := s.cfg.Registry.Get(ctx, imageID)
+	m, err := s.registry.Get(ctx, imageID)
 	if err == nil {
 		r, err = s.CheckName(ctx, m, store)
 	}
@@ -68,21 +68,21 @@ func (s *Service) FindNameWarning(ctx context.Context, imageID, store string) (N
 
 // checkOwnFolder returns r, unless the data of the image is on another node, and this node has another file with the same path.
 // A restore of the database can leave such a file. The pin shows whether both nodes have mounted one folder instead.
-func (s *Service) checkOwnFolder(ctx context.Context, m image.Image, store string, r NameReport) (NameReport, error) {
+func (s *Copier) checkOwnFolder(ctx context.Context, m image.Image, store string, r NameReport) (NameReport, error) {
 	for _, l := range s.stores.In(m, store) {
 		elsewhere, err := s.resolver.IsOnOtherNode(ctx, l)
 		if err != nil {
 			return r, err
 		}
-		if !elsewhere || !s.IsReplaceable(m, l) || s.NeedsRename(m, l) {
+		if !elsewhere || !s.stores.IsReplaceable(m, l) || s.NeedsRename(m, l) {
 			continue
 		}
-		c := nameCheck{Service: s, imageID: m.ID, st: s.stores.Of(l)}
+		c := nameCheck{s: s, imageID: m.ID, st: s.stores.Of(l)}
 		info, exists, err := c.stat(ctx, l)
 		if err != nil {
 			return r, err
 		}
-		pin, known, err := s.cfg.Registry.LoadPin(ctx, l.ID)
+		pin, known, err := s.registry.LoadPin(ctx, l.ID)
 		if err != nil {
 			return r, err
 		}
@@ -100,9 +100,9 @@ func (s *Service) checkOwnFolder(ctx context.Context, m image.Image, store strin
 }
 
 // WarnAboutName logs the result of FindNameWarning.
-func (s *Service) WarnAboutName(ctx context.Context, imageID, store string) {
+func (s *Copier) WarnAboutName(ctx context.Context, imageID, store string) {
 	r, err := s.FindNameWarning(ctx, imageID, store)
-	switch log := s.cfg.Log.With("image", imageID, "store", store); {
+	switch log := s.log.With("image", imageID, "store", store); {
 	case err != nil && ctx.Err() == nil:
 		log.WarnContext(ctx, "the name of an image's data could not be checked: run glimpse db check", "error", err)
 	case err == nil && r.Problem != "":
@@ -112,9 +112,9 @@ func (s *Service) WarnAboutName(ctx context.Context, imageID, store string) {
 
 // findNames returns the newest location with a random name, and the location with Glance's name. An image has both after an
 // audit has stored a lost object again.
-func (s *Service) findNames(ctx context.Context, m image.Image, store string) (random, named image.Location, err error) {
+func (s *Copier) findNames(ctx context.Context, m image.Image, store string) (random, named image.Location, err error) {
 	for _, l := range s.stores.In(m, store) {
-		if !s.IsReplaceable(m, l) {
+		if !s.stores.IsReplaceable(m, l) {
 			continue
 		}
 		elsewhere, err := s.resolver.IsOnOtherNode(ctx, l)
@@ -142,7 +142,7 @@ func withKey(store string, l image.Location, key string) image.Location {
 
 // nameCheck is a running CheckName.
 type nameCheck struct {
-	*Service
+	s       *Copier
 	imageID string
 	st      *origin.Store
 	report  NameReport
@@ -166,7 +166,7 @@ func (c *nameCheck) checkLocation(ctx context.Context, named image.Location) err
 		c.explain(nameHasNoData, "check that this node reaches the right store")
 		return nil
 	}
-	pin, known, err := c.cfg.Registry.LoadPin(ctx, named.ID)
+	pin, known, err := c.s.registry.LoadPin(ctx, named.ID)
 	if known && (pin.Corrupt || pin.Size != info.Size || pin.Validator != info.Validator) {
 		c.explain(nameHasFormerData, moveAside(c.st, c.imageID))
 	} else {
@@ -181,7 +181,7 @@ func (c *nameCheck) checkUse(ctx context.Context, at image.Location) error {
 	if err != nil {
 		return err
 	}
-	use, err := c.cfg.Registry.NameUse(ctx, c.imageID, at)
+	use, err := c.s.registry.NameUse(ctx, c.imageID, at)
 	until := use.Until.Add(time.Minute).UTC().Format("2006-01-02 15:04 UTC")
 	switch {
 	case err != nil:
@@ -231,7 +231,7 @@ func (c *nameCheck) explainFormer(ctx context.Context, at image.Location, exists
 
 // explainUnknown never advises to move an object that an image needs.
 func (c *nameCheck) explainUnknown(ctx context.Context, at image.Location) error {
-	used, err := c.cfg.Registry.IsReferenced(ctx, at)
+	used, err := c.s.registry.IsReferenced(ctx, at)
 	//mutate:false TestObjectOfAnotherImageIsNotUnknown
 	if used {
 		c.explain("Ironic would read the data of another image, which has the id of this image as its name",
@@ -278,8 +278,8 @@ func moveAside(st *origin.Store, name string) string {
 
 // GiveName is Rename for an operator. If the name is in use, the error has the reason and the next step. The call does nothing
 // if the image has no data with a random name in the store.
-func (s *Service) GiveName(ctx context.Context, imageID, store string, progress func(bytes int)) error {
-	m, err := s.cfg.Registry.Get(ctx, imageID) // the caller may have listed the images long ago
+func (s *Copier) GiveName(ctx context.Context, imageID, store string, progress func(bytes int)) error {
+	m, err := s.registry.Get(ctx, imageID) // the caller may have listed the images long ago
 	if err != nil {
 		return err
 	}
@@ -305,7 +305,7 @@ func (s *Service) GiveName(ctx context.Context, imageID, store string, progress 
 }
 
 // dropLost removes the location that blocks the name, after the other copy in the same store has proved correct.
-func (s *Service) dropLost(ctx context.Context, m image.Image, r NameReport) error {
+func (s *Copier) dropLost(ctx context.Context, m image.Image, r NameReport) error {
 	v, err := s.Verify(ctx, m, r.source, nil)
 	if err != nil {
 		return origin.UserError(err)
@@ -315,5 +315,5 @@ func (s *Service) dropLost(ctx context.Context, m image.Image, r NameReport) err
 		return image.Wrap(image.Unavailable, origin.ErrBadData, "The image's data is damaged or missing: it is not renamed.")
 	}
 	defer s.resolver.Forget(r.lost.ID)
-	return s.cfg.Registry.DropLostLocation(ctx, m.ID, r.lost, r.source)
+	return s.registry.DropLostLocation(ctx, m.ID, r.lost, r.source)
 }

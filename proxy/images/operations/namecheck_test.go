@@ -28,7 +28,7 @@ func (b *bench) storeAgain(replace bool) image.Image {
 	m := b.fill(b.queued(nil), "data", true)
 	t, err := b.origin.Resolver.ResolveForAudit(b.t.Context(), m, m.Locations[0])
 	testkit.Must(b.t, err)
-	testkit.Must(b.t, b.StoreAgain(b.t.Context(), m, m.Locations[0], t, replace, func(_ context.Context, w io.Writer) error {
+	testkit.Must(b.t, b.Copier.StoreAgain(b.t.Context(), m, m.Locations[0], t, replace, func(_ context.Context, w io.Writer) error {
 		_, err := io.WriteString(w, "data")
 		return err
 	}))
@@ -38,14 +38,14 @@ func (b *bench) storeAgain(replace bool) image.Image {
 // checkRefusal compares the reason why an image does not get its name.
 func (b *bench) checkRefusal(id, store, want string) {
 	b.t.Helper()
-	if err := b.GiveName(b.t.Context(), id, store, nil); !errors.Is(err, registry.ErrNameInUse) || !strings.Contains(err.Error(), want) {
+	if err := b.Copier.GiveName(b.t.Context(), id, store, nil); !errors.Is(err, registry.ErrNameInUse) || !strings.Contains(err.Error(), want) {
 		b.t.Errorf("got %v, want %q", err, want)
 	}
 }
 
 func (b *bench) checkGetsName(id string) {
 	b.t.Helper()
-	testkit.Must(b.t, b.GiveName(b.t.Context(), id, "main", nil))
+	testkit.Must(b.t, b.Copier.GiveName(b.t.Context(), id, "main", nil))
 	b.db().ExpireUploadLeases()
 	b.reapForDays()
 	b.checkStored(id, "data")
@@ -102,7 +102,7 @@ func TestRestoreKeepsTheObjectThatHasTheNameNow(t *testing.T) {
 	b.reapForDays()
 	for _, m := range []image.Image{renamed, cloned} {
 		b.checkStored(m.ID, "data")
-		if r, err := b.FindNameWarning(t.Context(), m.ID, "main"); err != nil || !r.IsUnknown || !strings.Contains(r.Action, "only copy") {
+		if r, err := b.Copier.FindNameWarning(t.Context(), m.ID, "main"); err != nil || !r.IsUnknown || !strings.Contains(r.Action, "only copy") {
 			t.Errorf("%v, %v", r, err)
 		}
 	}
@@ -127,7 +127,7 @@ func TestFileWithThePathOfAnotherNodeIsUnknown(t *testing.T) {
 	})
 	expect := func(name string, b *bench, want bool) {
 		t.Helper()
-		if r, err := b.FindNameWarning(t.Context(), m.ID, "main"); err != nil || r.IsUnknown != want {
+		if r, err := b.Copier.FindNameWarning(t.Context(), m.ID, "main"); err != nil || r.IsUnknown != want {
 			t.Errorf("%s: %v, %v", name, r, err)
 		}
 	}
@@ -155,7 +155,7 @@ func TestNameOfUnacknowledgedObjectIsFreeAfterDays(t *testing.T) {
 func TestObjectOfALocationIsNeverReplaced(t *testing.T) {
 	b := newBench(t, nil)
 	m := b.storeAgain(false)
-	testkit.Must(t, b.GiveName(t.Context(), m.ID, "main", nil)) // the object is correct
+	testkit.Must(t, b.Copier.GiveName(t.Context(), m.ID, "main", nil)) // the object is correct
 	b.store.Replace(m.ID, []byte("other"))
 	b.checkRefusal(m.ID, "main", "rename that object to "+m.ID+".aside")
 	b.checkStored(m.ID, "other")
@@ -173,7 +173,7 @@ func TestLostLocationStaysWithoutACorrectCopy(t *testing.T) {
 	for _, l := range m.Locations {
 		testkit.Must(t, b.store.Delete(t.Context(), locator(origin.ObjectKey(l.URL))))
 	}
-	if err := b.GiveName(t.Context(), m.ID, "main", nil); !errors.Is(err, origin.ErrBadData) || len(b.current(m.ID).Locations) != 2 {
+	if err := b.Copier.GiveName(t.Context(), m.ID, "main", nil); !errors.Is(err, origin.ErrBadData) || len(b.current(m.ID).Locations) != 2 {
 		t.Errorf("%d locations, %v", len(b.current(m.ID).Locations), err)
 	}
 }
@@ -211,7 +211,7 @@ func TestNameThatWasNeverUsedIsNoWarning(t *testing.T) {
 	b.fill(earlier, "data", false)
 	testkit.Must(t, b.store.Delete(t.Context(), locator(earlier.ID)))
 	for store, id := range map[string]string{"second": twice.ID, "main": earlier.ID} {
-		if r, err := b.FindNameWarning(t.Context(), id, store); err != nil || r.Problem != "" {
+		if r, err := b.Copier.FindNameWarning(t.Context(), id, store); err != nil || r.Problem != "" {
 			t.Errorf("store %s: %v, %v", store, r, err)
 		}
 	}

@@ -36,12 +36,12 @@ func (a *attempt) prepareName(ctx context.Context) error {
 	}
 	name, err := w.PublicName(ctx, a.up.ImageID)
 	if err == nil && (name.Identity != "" || a.naming == publicOnly) {
-		err = a.askForName(ctx, a.s.cfg.Registry.ReserveName, name)
+		err = a.askForName(ctx, a.s.registry.ReserveName, name)
 	}
 	switch {
 	case err == nil:
 		w.Publish(func(ctx context.Context, name backends.PublicName) error {
-			return a.askForName(ctx, a.s.cfg.Registry.ClaimName, name)
+			return a.askForName(ctx, a.s.registry.ClaimName, name)
 		})
 		return nil
 	case !errors.Is(err, backends.ErrExists):
@@ -91,14 +91,16 @@ func (a *attempt) commit(ctx context.Context) (backends.Locator, error) {
 	if a.naming == publicOnly {
 		return at, registry.ErrNameInUse
 	}
-	a.s.cfg.Log.WarnContext(ctx, "the data of an image gets a random name, because its id is not free as a name: "+
+	a.s.log.WarnContext(ctx, "the data of an image gets a random name, because its id is not free as a name: "+
 		"Ironic may read other data or none. If a program needs the name, run the command, which renames the data or says what to do first",
 		"image", a.up.ImageID, "store", a.st.ID, "command", renameCommand(a.st.ID, a.up.ImageID))
 	return at, nil
 }
 
 // AbortPublicName implements registry.Deleter.
-func (s *Service) AbortPublicName(ctx context.Context, store string, name registry.PublicName) (complete bool, err error) {
+func (s *Deleter) AbortPublicName(
+	ctx context.Context, store string, name registry.PublicName,
+) (complete bool, err error) {
 	st, err := s.writableStore(store, name.URL)
 	if err != nil {
 		return false, err
@@ -120,14 +122,14 @@ func CanRename(st *origin.Store) bool {
 }
 
 // NeedsRename reports whether Glimpse has written the object of a location under a random name, which Rename can change.
-func (s *Service) NeedsRename(m image.Image, l image.Location) bool {
-	return s.IsReplaceable(m, l) && CanRename(s.stores.Of(l)) && !strings.EqualFold(origin.ObjectKey(l.URL), m.ID)
+func (s *Copier) NeedsRename(m image.Image, l image.Location) bool {
+	return s.stores.IsReplaceable(m, l) && CanRename(s.stores.Of(l)) && !strings.EqualFold(origin.ObjectKey(l.URL), m.ID)
 }
 
 // Rename gives the data of a location Glance's name. It writes a verified copy and replaces the location, like a repair.
 // So running downloads, clones, backups of the database and nodes of earlier versions still find the old object. The error
 // is registry.ErrNameInUse if the name is not free.
-func (s *Service) Rename(ctx context.Context, m image.Image, l image.Location, progress func(bytes int)) error {
+func (s *Copier) Rename(ctx context.Context, m image.Image, l image.Location, progress func(bytes int)) error {
 	t, err := s.resolver.ResolveForAudit(ctx, m, l)
 	if err != nil {
 		return origin.UserError(err)

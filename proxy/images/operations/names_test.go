@@ -76,7 +76,7 @@ func (b *bench) copyTo(id string, hasPublicName bool) image.Image {
 	b.t.Helper()
 	m, err := b.reg.Get(b.t.Context(), id)
 	testkit.Must(b.t, err)
-	testkit.Must(b.t, b.Copy(b.t.Context(), m, "second", nil))
+	testkit.Must(b.t, b.Copier.Copy(b.t.Context(), m, "second", nil))
 	m, err = b.reg.Get(b.t.Context(), id)
 	testkit.Must(b.t, err)
 	if key := origin.ObjectKey(m.Locations[1].URL); (key == id) != hasPublicName {
@@ -93,10 +93,10 @@ func TestNameIsFreeAfterAFailureOrADeletion(t *testing.T) {
 	}
 	b.fill(m, "first", true)
 	for range 2 {
-		testkit.Must(t, b.DeleteFromStore(t.Context(), b.copyTo(m.ID, true), "second"))
+		testkit.Must(t, b.Deleter.DeleteFromStore(t.Context(), b.copyTo(m.ID, true), "second"))
 	}
 	m = b.copyTo(m.ID, true)
-	testkit.Must(t, b.Delete(t.Context(), m))
+	testkit.Must(t, b.Deleter.Delete(t.Context(), m))
 	b.clean(m.ID)
 
 	_, err := b.db().PurgeDeleted(t.Context(), 0, true)
@@ -170,13 +170,13 @@ func TestObjectOfAnotherWriterStays(t *testing.T) {
 	m := b.queued(nil)
 	b.crash(m)
 	b.store.Replace(m.ID, []byte("foreign"))
-	testkit.Must(t, b.Delete(t.Context(), m))
+	testkit.Must(t, b.Deleter.Delete(t.Context(), m))
 	b.reapForDays()
 	b.checkStored(m.ID, "foreign")
 
 	m = b.queued(nil)
 	b.store.Replace(m.ID, []byte("earlier"))
-	testkit.Must(t, b.Delete(t.Context(), b.fill(m, "ours", false)))
+	testkit.Must(t, b.Deleter.Delete(t.Context(), b.fill(m, "ours", false)))
 	b.reapForDays()
 	b.checkStored(m.ID, "earlier")
 }
@@ -261,7 +261,7 @@ func TestNameRestsWhileAStalledNodeMayUseIt(t *testing.T) {
 			t.Fatalf("%v, %v", may, err)
 		}
 		b.reap()
-		testkit.Must(t, b.DeleteFromStore(t.Context(), b.copyTo(m.ID, false), "second"))
+		testkit.Must(t, b.Deleter.DeleteFromStore(t.Context(), b.copyTo(m.ID, false), "second"))
 		b.db().Exec("UPDATE glimpse_names SET blocked_until = 1")
 		b.copyTo(m.ID, true)
 	})
@@ -301,7 +301,7 @@ func TestStoresWithEqualURLsDoNotShareAName(t *testing.T) {
 	second := mem.New("m")
 	b := newBench(t, withSecondStore(second))
 	m := b.copyTo(b.fill(b.queued(nil), "data", true).ID, false)
-	testkit.Must(t, b.DeleteFromStore(t.Context(), m, "main"))
+	testkit.Must(t, b.Deleter.DeleteFromStore(t.Context(), m, "main"))
 	if b.store.Len() != 0 || second.Len() != 1 {
 		t.Errorf("the stores have %d and %d objects", b.store.Len(), second.Len())
 	}
@@ -315,8 +315,8 @@ func TestRenameKeepsTheOldObjectForDays(t *testing.T) {
 			b.store.Replace(m.ID, []byte("foreign"))
 			m = b.fill(m, "data", false)
 			b.db().Exec(forget)
-			old, rename := object(m), func() error { return b.Rename(t.Context(), m, m.Locations[0], nil) }
-			if err := rename(); !b.NeedsRename(m, m.Locations[0]) || !errors.Is(err, registry.ErrNameInUse) {
+			old, rename := object(m), func() error { return b.Copier.Rename(t.Context(), m, m.Locations[0], nil) }
+			if err := rename(); !b.Copier.NeedsRename(m, m.Locations[0]) || !errors.Is(err, registry.ErrNameInUse) {
 				t.Errorf("a name that is taken: %v", err)
 			}
 			testkit.Must(t, b.store.Delete(t.Context(), locator(m.ID)))

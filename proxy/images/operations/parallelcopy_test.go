@@ -43,7 +43,7 @@ func (b *lateBench) add(chunks int) image.Image {
 func (b *lateBench) expectCopy(m image.Image) {
 	m, err := b.reg.Get(b.t.Context(), m.ID)
 	testkit.Must(b.t, err)
-	if v, err := b.Verify(b.t.Context(), m, m.Locations[1], nil); err != nil || !v.Good() {
+	if v, err := b.Copier.Verify(b.t.Context(), m, m.Locations[1], nil); err != nil || !v.Good() {
 		b.t.Errorf("the copy: %+v, %v", v, err)
 	}
 }
@@ -52,7 +52,7 @@ func TestCopyReadsAndWritesInParallel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newLateBench(t, 1)
 		m := b.add(60)
-		testkit.Must(t, b.Copy(t.Context(), m, "second", nil))
+		testkit.Must(t, b.Copier.Copy(t.Context(), m, "second", nil))
 		if reads := b.from.TakeMost(); reads < origin.MinTransferWidth || b.to.MostParts() < 8 {
 			t.Errorf("%d reads and %d parts at once", reads, b.to.MostParts())
 		}
@@ -63,18 +63,18 @@ func TestCopyReadsAndWritesInParallel(t *testing.T) {
 func TestWholeReadsAreParallel(t *testing.T) {
 	for name, read := range map[string]func(*lateBench, image.Image) error{
 		"verify": func(b *lateBench, m image.Image) error {
-			_, err := b.Verify(b.t.Context(), m, m.Locations[0], nil)
+			_, err := b.Copier.Verify(b.t.Context(), m, m.Locations[0], nil)
 			return err
 		},
 		"import": func(b *lateBench, m image.Image) error {
-			body, _, err := b.OpenVerified(b.t.Context(), m)
+			body, _, err := b.Copier.OpenVerified(b.t.Context(), m)
 			testkit.Must(b.t, err)
 			defer body.Close()
 			_, err = io.Copy(io.Discard, body)
 			return err
 		},
 		"second upload": func(b *lateBench, m image.Image) error {
-			file, _, err := b.openStored(b.t.Context(), m)
+			file, _, err := b.Copier.openStored(b.t.Context(), m)
 			testkit.Must(b.t, err)
 			return file.copyTo(b.t.Context(), io.Discard)
 		},
@@ -100,7 +100,7 @@ func TestCopiesOfCommandShareItsMemory(t *testing.T) {
 			}
 			for _, m := range images {
 				all.Go(func() {
-					if err := b.Copy(t.Context(), m, "second", nil); err != nil {
+					if err := b.Copier.Copy(t.Context(), m, "second", nil); err != nil {
 						t.Error(err)
 					}
 				})
@@ -119,7 +119,7 @@ func TestConversionReadsAheadOnlyInOrder(t *testing.T) {
 	for step, want := range map[int64]int{1: maxReadRun, 59: 1} { // 59 goes backwards
 		synctest.Test(t, func(t *testing.T) {
 			b, data := newLateBench(t, 1), backendtest.MakeData(60*64)
-			file, _, err := b.openStored(t.Context(), b.add(60))
+			file, _, err := b.Copier.openStored(t.Context(), b.add(60))
 			testkit.Must(t, err)
 			for i := range int64(60) {
 				var got bytes.Buffer

@@ -56,10 +56,10 @@ type heldPart struct {
 func newPartSender(p *pipeline, w backends.PartWriter, a *attempt) *partSender {
 	s := &partSender{p: p, w: w, meter: a.meter, explain: a.writeError, size: w.PartSize(), next: make(chan int64, 1)}
 	s.allBytes = &a.s.partBytes
-	if spare := a.s.cfg.Buffers; spare != nil {
+	if spare := a.s.buffers; spare != nil {
 		s.spare = spare.Lend
 	}
-	w.FitParts(a.s.cfg.Limits.SizeCap, int64(a.s.uploadQuota())*p.chunk*3/4) // leaves memory to other uploads
+	w.FitParts(a.s.limits.SizeCap, int64(a.s.uploadQuota())*p.chunk*3/4) // leaves memory to other uploads
 	s.next <- s.size
 	return s
 }
@@ -101,7 +101,6 @@ func (p *pipeline) acquire(ctx context.Context, size int64) ([]chunk.Buffer, err
 		sum += part.size
 	}
 	for len(s.parts) > 0 && sum > minPartRoom*p.chunk && max(sum, s.allBytes.Load()+size) > s.room {
-		//mutate:false TestUploadBorrowsOnlyBeyondItsRoom
 		if s.allBytes.Load()+size > s.room {
 			if bufs := s.spare.Borrow(size); bufs != nil {
 				s.reading.size = 0
@@ -181,8 +180,7 @@ func (p *pipeline) readParts(ctx context.Context, a *attempt) error {
 		}
 		// If these parts and those of the next upload hang, a third upload still finds room for a part.
 		//
-		//mutate:false TestUploadLeavesMemoryForTwoOthers
-		if a.s.cfg.Cache != nil {
+		if a.s.cache != nil {
 			room -= max(part, minPartRoom*p.chunk) + part
 		}
 		p.parts.beginPart(size, room)
@@ -198,10 +196,10 @@ func (p *pipeline) readParts(ctx context.Context, a *attempt) error {
 }
 
 // CheckParts returns an error if the parts of a store don't fit into the upload quota of the cache.
-func (s *Service) CheckParts() error {
+func (s *Uploader) CheckParts() error {
 	for _, st := range s.stores.All() {
-		quota := int64(s.cfg.Cache.UploadQuota()) * s.cfg.Geometry.ChunkSize
-		if err := CheckPart(st.ID, st.Backend.Caps().PartSize, quota, s.cfg.Geometry); err != nil {
+		quota := int64(s.cache.UploadQuota()) * s.geometry.ChunkSize
+		if err := CheckPart(st.ID, st.Backend.Caps().PartSize, quota, s.geometry); err != nil {
 			return err
 		}
 	}
@@ -317,7 +315,7 @@ func (g *partBuffer) spill(ctx context.Context) {
 		return
 	}
 	if err := g.save(ctx); err != nil {
-		g.a.s.cfg.Log.Warn("a slow upload keeps its cache buffers, because its data could not be moved to a temporary file", "image", g.a.up.ImageID, "error", err)
+		g.a.s.log.Warn("a slow upload keeps its cache buffers, because its data could not be moved to a temporary file", "image", g.a.up.ImageID, "error", err)
 		return
 	}
 	g.p.hashed.Wait()
@@ -334,7 +332,7 @@ func (g *partBuffer) save(ctx context.Context) error {
 		return gate.ErrSilent
 	}
 	f, err := s.temp.Get(ctx, func() (*os.File, error) {
-		f, err := os.CreateTemp(s.cfg.TempDir, "glimpse-upload-")
+		f, err := os.CreateTemp(s.tempDir, "glimpse-upload-")
 		if err != nil {
 			return nil, err
 		}
@@ -395,30 +393,29 @@ func fileError(err error) error {
 // commandBuffers is the number of chunks that all uploads of a command hold together. A command has no cache.
 const commandBuffers = 32
 
-func (s *Service) newWriter(token, store string, memoryOnly bool) chunk.Writer {
-	if s.cfg.Cache == nil {
-		return memoryWriter{s.cfg.Geometry.ChunkSize, s.commandMemory}
+func (s *Uploader) newWriter(token, store string, memoryOnly bool) chunk.Writer {
+	if s.cache == nil {
+		return memoryWriter{s.geometry.ChunkSize, s.commandMemory}
 	}
-	w := s.cfg.Cache.NewWriter(token, memoryOnly)
+	w := s.cache.NewWriter(token, memoryOnly)
 	if shared, ok := w.(chunk.SharingWriter); ok && s.sharesUploadQuota(store) {
-		//mutate:delete TestUploadHasShareOnlyBesideAnotherWritableStore
 		shared.SetStore(store)
 	}
 	return w
 }
 
 // sharesUploadQuota reports whether uploads to other stores need buffers of the cache too.
-func (s *Service) sharesUploadQuota(store string) bool {
+func (s *Uploader) sharesUploadQuota(store string) bool {
 	isOther := func(other origin.Store) bool { return other.ID != store && !other.ReadOnly }
-	return s.cfg.Cache != nil && slices.ContainsFunc(s.stores.All(), isOther)
+	return s.cache != nil && slices.ContainsFunc(s.stores.All(), isOther)
 }
 
 // uploadQuota returns the number of buffers that all uploads may use together.
-func (s *Service) uploadQuota() int {
-	if s.cfg.Cache == nil {
+func (s *Uploader) uploadQuota() int {
+	if s.cache == nil {
 		return commandBuffers
 	}
-	return s.cfg.Cache.UploadQuota()
+	return s.cache.UploadQuota()
 }
 
 // memoryWriter provides the buffers of an upload, and keeps no chunks.

@@ -130,7 +130,7 @@ func (errorReader) Read([]byte) (int, error) { return 0, errors.New("reset") }
 func TestPartsMustFitUploadQuota(t *testing.T) {
 	for size, ok := range map[int64]bool{64: true, 256: true, 320: false, 100: false} { // the quota is 8 chunks of 64
 		b := newBench(t, func(c *settings) { c.Stores[0].Backend = mem.NewWithParts("m", size) })
-		err := b.CheckParts()
+		err := b.Uploader.CheckParts()
 		if (err == nil) != ok || err != nil && !strings.Contains(err.Error(), "stores.main") {
 			t.Errorf("parts of %d bytes: %v", size, err)
 		}

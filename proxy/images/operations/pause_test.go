@@ -52,7 +52,7 @@ func TestDeletionsOfAPauseAreMadeUp(t *testing.T) {
 		b.filled([]byte("uploaded")), b.foreign([]byte("of a Glance"), nil), b.located("mem://m/of-user"),
 		b.located("mem://m/of-users"), b.located("mem://m/of-users"), b.located("mem://m/of-user-again"),
 	} {
-		testkit.Must(t, b.Delete(t.Context(), m))
+		testkit.Must(t, b.Deleter.Delete(t.Context(), m))
 	}
 	again := b.located("mem://m/of-user-again")
 	if n := b.store.Len(); n != 5 {
@@ -78,7 +78,7 @@ func TestDeadUploadEndsAndIsRepeatedBeforeTheClaim(t *testing.T) {
 	testkit.Must(t, db.SaveLocator(ctx, dead.Token, image.Secret("mem://m/"+key)))
 	b.store.Replace(key, []byte("of the original"))
 	db.ExpireUploadLeases()
-	reaper := registry.Reaper{Uploads: db, Deleter: b.Service, Log: slog.New(slog.DiscardHandler)}
+	reaper := registry.Reaper{Uploads: db, Deleter: b.Deleter, Log: slog.New(slog.DiscardHandler)}
 	for range 3 {
 		if _, err := reaper.RunOnce(ctx); !errors.Is(err, registry.ErrCopiedDatabase) {
 			t.Errorf("the reaper: %v", err)
@@ -116,7 +116,7 @@ func TestHalfLoadedDatabaseDeletesNothing(t *testing.T) {
 	shared := b.filled([]byte("both"))
 	b.located(shared.Locations[0].URL)
 	for _, m := range []image.Image{shared, held(b.filled([]byte("held"))), held(b.foreign([]byte("held, of a Glance"), nil))} {
-		testkit.Must(t, b.Delete(ctx, m))
+		testkit.Must(t, b.Deleter.Delete(ctx, m))
 	}
 	expired, err := db.BeginUpload(ctx, b.queued(nil).ID, "main", "n1")
 	testkit.Must(t, err)
@@ -143,9 +143,9 @@ func TestHalfLoadedDatabaseDeletesNothing(t *testing.T) {
 		}
 		twin := newBench(t, func(c *settings) { c.Registry, c.Stores[0].Backend, c.DelayedDelete = clone, b.store, true })
 		work := func() error {
-			reaper := registry.Reaper{Uploads: clone, Deleter: twin.Service, Log: slog.New(slog.DiscardHandler)}
+			reaper := registry.Reaper{Uploads: clone, Deleter: twin.Deleter, Log: slog.New(slog.DiscardHandler)}
 			_, rerr := reaper.RunOnce(ctx)
-			_, serr := twin.Scrub(ctx, 0)
+			_, serr := twin.Deleter.Scrub(ctx, 0)
 			_, perr := clone.PurgeLeftovers(ctx, registry.HoldLife)
 			if n := b.store.Len(); n != objects {
 				t.Fatalf("%d of %d objects are left; empty were %v", n, objects, empty)
@@ -153,9 +153,9 @@ func TestHalfLoadedDatabaseDeletesNothing(t *testing.T) {
 			return errors.Join(rerr, serr, perr)
 		}
 		if m, err := clone.Get(ctx, deletedLater.ID); err == nil {
-			twin.cfg.DelayedDelete = false
-			testkit.Must(t, twin.Delete(ctx, m))
-			twin.cfg.DelayedDelete = true
+			twin.Deleter.delayedDelete = false
+			testkit.Must(t, twin.Deleter.Delete(ctx, m))
+			twin.Deleter.delayedDelete = true
 		}
 		if err := work(); !errors.Is(err, registry.ErrPaused) {
 			testkit.Must(t, err)

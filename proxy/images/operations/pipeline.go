@@ -64,8 +64,9 @@ type pipeline struct {
 
 func newPipeline(a *attempt, tables *inspect.Tables, fail context.CancelCauseFunc) *pipeline {
 	p := &pipeline{
-		chunk: a.s.cfg.Geometry.ChunkSize, md5: hashing.NewHash("md5"), sum: hashing.NewHash(a.s.cfg.HashAlgo), inspect: inspect.New(), fail: fail, limit: a.s.cfg.HashLimit,
-		algo: a.s.cfg.HashAlgo, late: a.hashLater, isJob: a.file == nil,
+		chunk: a.s.geometry.ChunkSize, md5: hashing.NewHash("md5"), sum: hashing.NewHash(a.s.hashAlgo),
+		inspect: inspect.New(), fail: fail, limit: a.s.hashLimit,
+		algo: a.s.hashAlgo, late: a.hashLater, isJob: a.file == nil,
 	}
 	p.keep.Writer = a.keep
 	p.consumers = []func(<-chan *block) error{

@@ -18,8 +18,8 @@ import (
 
 // IsStagedPresent reports whether the store has the staged object with its size. It also returns false if only other
 // nodes can ask the store. The error says that the store does not answer.
-func (s *Service) IsStagedPresent(ctx context.Context, up registry.StagedUpload) (bool, error) {
-	if node := up.Activation.Node; node != "" && node != s.cfg.NodeID || !s.CanWrite([]string{up.Store}) {
+func (s *Uploader) IsStagedPresent(ctx context.Context, up registry.StagedUpload) (bool, error) {
+	if node := up.Activation.Node; node != "" && node != s.nodeID || !s.CanWrite([]string{up.Store}) {
 		return false, nil
 	}
 	err := s.checkObject(ctx, up.ImageID, up.Location(), up.Size)
@@ -31,7 +31,7 @@ func (s *Service) IsStagedPresent(ctx context.Context, up registry.StagedUpload)
 
 // CheckPresent returns Conflict if the object at a location of the image is missing or has another size, and
 // Unavailable if its store does not answer.
-func (s *Service) CheckPresent(ctx context.Context, m image.Image) error {
+func (s *Uploader) CheckPresent(ctx context.Context, m image.Image) error {
 	for _, l := range m.Locations {
 		if m.Size == nil {
 			return image.Errorf(image.Conflict, "The size of the image's data is unknown.")
@@ -43,7 +43,7 @@ func (s *Service) CheckPresent(ctx context.Context, m image.Image) error {
 	return nil
 }
 
-func (s *Service) checkObject(ctx context.Context, imageID string, l image.Location, size int64) error {
+func (s *Uploader) checkObject(ctx context.Context, imageID string, l image.Location, size int64) error {
 	st := s.stores.Of(l)
 	if st == nil {
 		return origin.ErrUnknownStore
@@ -65,27 +65,8 @@ func (s *Service) checkObject(ctx context.Context, imageID string, l image.Locat
 	return nil
 }
 
-// CheckUnused returns an error unless the store has confirmed that the image's copy has no clones there.
-func (s *Service) CheckUnused(ctx context.Context, m image.Image, store string) error {
-	st := s.stores.ByID(store)
-	if st == nil {
-		return origin.ErrUnknownStore
-	}
-	for _, l := range s.stores.In(m, store) {
-		switch used, err := backends.InUse(ctx, st.Backend, origin.Locator(m.ID, l)); {
-		//mutate:false TestCopyIsUnusedOnlyIfItsStoreSaysSo
-		case used:
-			return image.Wrap(image.Conflict, backends.ErrInUse, "The image's data is in use.")
-		//mutate:false TestCopyIsUnusedOnlyIfItsStoreSaysSo
-		case err != nil && !errors.Is(err, backends.ErrNotFound):
-			return origin.Unavailable(err)
-		}
-	}
-	return nil
-}
-
 // Answers reports whether a store answers a request. It asks for an object that nobody has written.
-func (s *Service) Answers(ctx context.Context, store string) bool {
+func (s *Uploader) Answers(ctx context.Context, store string) bool {
 	st := s.stores.ByID(store)
 	w, err := st.Backend.Create(ctx, uuid.New().String()+"-"+strings.ReplaceAll(uuid.New().String(), "-", ""), 0)
 	if err == nil {

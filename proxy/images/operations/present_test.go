@@ -27,16 +27,16 @@ func (s clonedStore) Stat(context.Context, backends.Locator) (backends.Info, err
 func TestCopyIsUnusedOnlyIfItsStoreSaysSo(t *testing.T) {
 	b := newBench(t, nil)
 	m := b.filled([]byte("data"))
-	if b.CheckUnused(t.Context(), m, "unknown") == nil {
+	if b.Deleter.CheckUnused(t.Context(), m, "unknown") == nil {
 		t.Error("an unknown store has answered")
 	}
 	for i, store := range []clonedStore{{}, {err: backends.ErrNotFound}, {used: true}, {err: backends.ErrUnavailable}, {err: errors.New("denied")}} {
 		store.Store = b.store
 		b.stores.ByID("main").Backend = store
-		if err := b.CheckUnused(t.Context(), m, "main"); (err == nil) != (i < 2) {
+		if err := b.Deleter.CheckUnused(t.Context(), m, "main"); (err == nil) != (i < 2) {
 			t.Errorf("%+v: %v", store, err)
 		}
-		if answers := b.Answers(t.Context(), "main"); answers == errors.Is(store.err, backends.ErrUnavailable) {
+		if answers := b.Uploader.Answers(t.Context(), "main"); answers == errors.Is(store.err, backends.ErrUnavailable) {
 			t.Errorf("%+v: the store answers: %v", store, answers)
 		}
 	}

@@ -88,7 +88,7 @@ func (unreadBody) Read([]byte) (int, error) { return 0, errors.New("the body was
 func TestStagedDataCountsForQuota(t *testing.T) {
 	b := newBench(t, withQuota(500))
 	m := b.queued(nil)
-	if _, err := b.Stage(t.Context(), Staging{Image: m, Body: bytes.NewReader(backendtest.MakeData(300)), Announced: -1}); err != nil {
+	if _, err := b.Uploader.Stage(t.Context(), Staging{Image: m, Body: bytes.NewReader(backendtest.MakeData(300)), Announced: -1}); err != nil {
 		t.Fatal(err)
 	}
 	other := b.queued(nil)
@@ -107,7 +107,7 @@ func TestOptionalCopyOverTheQuotaDoesNotAskTheSource(t *testing.T) {
 			m.Owner, m.Locations = new("p"), []image.Location{origintest.Location("heavy", m.ID)}
 		})
 		p.heavy.StatErr = backends.ErrUnavailable
-		if err := p.CopyImport(t.Context(), Upload{Image: m, Store: "light"}, CopyOptions{Optional: true}); image.KindOf(err) != image.TooLarge {
+		if err := p.Copier.CopyImport(t.Context(), Upload{Image: m, Store: "light"}, CopyOptions{Optional: true}); image.KindOf(err) != image.TooLarge {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}

@@ -40,12 +40,12 @@ func CheckConvertible(m image.Image) error {
 
 // StoresDisk reports whether an image becomes a raw disk if its data is a qcow2 file. All its stores have the same data. So
 // one store with this option is enough.
-func (s *Service) StoresDisk(m image.Image, stores []string) bool {
+func (s *Uploader) StoresDisk(m image.Image, stores []string) bool {
 	return CheckConvertible(m) == nil && s.maxDiskSize(m, stores) > 0
 }
 
 // maxDiskSize returns the size of the largest raw disk that one of the stores wants for an image, or 0.
-func (s *Service) maxDiskSize(m image.Image, stores []string) (size int64) {
+func (s *Uploader) maxDiskSize(m image.Image, stores []string) (size int64) {
 	for _, id := range stores {
 		if st := s.stores.ByID(id); st != nil && st.StoreRaw && st.RawRule.Selects(m) {
 			size = max(size, st.RawRule.SizeLimit())
@@ -71,7 +71,7 @@ func (a *attempt) newSecondUpload(c registry.Conversion) secondUpload {
 func (u secondUpload) register(parent context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(parent), cleanupTime)
 	defer cancel()
-	u.up, err = u.s.cfg.Registry.BeginConversion(ctx, u.original)
+	u.up, err = u.s.registry.BeginConversion(ctx, u.original)
 	return err
 }
 
@@ -85,7 +85,7 @@ func (u secondUpload) giveUp(parent context.Context) {
 		_ = registry.OutlastOutage(parent, func() error {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(parent), cleanupTime)
 			defer cancel()
-			return u.s.cfg.Registry.CancelConversion(ctx, u.original.Token, u.up.Token)
+			return u.s.registry.CancelConversion(ctx, u.original.Token, u.up.Token)
 		})
 	}
 	u.abandon(parent)
@@ -107,7 +107,6 @@ func (a *attempt) runWithDisk(ctx context.Context) (image.Image, error) {
 	d := &diskUpload{secondUpload: a.newSecondUpload(registry.Conversion{DiskFormat: "raw"}), file: a.s.newStoredFile(ctx, a.u.Announced)}
 	// An upload in parts keeps the memory of a part until the part is complete. The file could then wait for memory that its own
 	// disk keeps, for ever.
-	//mutate:replace proxy/images/importing.TestDiskInPartsWaitsForItsFile a.st.Backend.Caps().PartSize == 0 => true
 	if project := a.u.Image.OwnerID(); a.u.Announced >= 0 && a.st.Backend.Caps().PartSize == 0 && a.s.earlyConversions.Take(project) {
 		defer a.s.earlyConversions.Release(project)
 		a.file, d.file.early = d.file, true
@@ -161,11 +160,11 @@ func (o stored) describe() image.UploadedFile {
 }
 
 // setUploaded makes a file read the object of an upload.
-func (s *Service) setUploaded(f *storedFile, st *origin.Store, o stored) *storedFile {
+func (s *Uploader) setUploaded(f *storedFile, st *origin.Store, o stored) *storedFile {
 	return f.setStored(
 		origin.Resolved{Store: st, Locator: o.at.AsOwn(), Object: chunk.Object{Size: o.size, Validator: o.info.Validator}},
 		func(_ context.Context, i int) (chunk.Segment, error) {
-			return chunk.ParseChecksummedSegment(o.manifest[i], i, s.cfg.Geometry.ChunkCount(o.size))
+			return chunk.ParseChecksummedSegment(o.manifest[i], i, s.geometry.ChunkCount(o.size))
 		},
 	)
 }
@@ -196,7 +195,6 @@ func (a *attempt) diskLimit() int64 {
 // await waits for the end of the upload. It ends the upload if the client leaves.
 func (d *diskUpload) await(ctx context.Context) {
 	defer pause.Every(ctx, clientCheckInterval, func(context.Context) {
-		//mutate:false TestConversionEndsWithItsClient
 		if d.u.HasLeft != nil && d.u.HasLeft() {
 			d.cancel(errClientLeft)
 		}
@@ -237,7 +235,7 @@ func (a *attempt) writeDisk(ctx context.Context, file *storedFile, limit int64, 
 	if err != nil {
 		return o, err
 	}
-	body := newDiskBody(ctx, disk, file.size, a.s.cfg.Geometry.ChunkSize, a.u.Progress)
+	body := newDiskBody(ctx, disk, file.size, a.s.geometry.ChunkSize, a.u.Progress)
 	defer body.Close()
 	a.u.Image = a.u.Image.Clone()
 	a.u.Image.DiskFormat = &a.converted.DiskFormat
@@ -245,57 +243,16 @@ func (a *attempt) writeDisk(ctx context.Context, file *storedFile, limit int64, 
 	return a.storeLeased(ctx)
 }
 
-func (s *Service) checkDiskSize(size, limit int64) error {
+func (s *Uploader) checkDiskSize(size, limit int64) error {
 	switch {
 	case size == 0:
 		return image.Errorf(image.Unsupported, "The disk in the qcow2 file has no bytes.")
-	case size > s.cfg.Limits.SizeCap:
-		return image.Errorf(image.TooLarge, "The disk has %d bytes, which exceeds the size limit of %d bytes.", size, s.cfg.Limits.SizeCap)
+	case size > s.limits.SizeCap:
+		return image.Errorf(image.TooLarge, "The disk has %d bytes, which exceeds the size limit of %d bytes.", size, s.limits.SizeCap)
 	case size > limit:
 		return image.Errorf(image.TooLarge, "The disk has %d bytes. Hashing more than %d bytes (raw_max_size) takes too long.", size, limit)
 	}
 	return nil
-}
-
-// openStored opens the data of an image in one of its stores. It also returns the hash of the data, as algorithm:hex. The
-// data is correct, or reads of it fail.
-func (s *Service) openStored(ctx context.Context, m image.Image) (file *storedFile, hash string, err error) {
-	t, err := s.resolver.Resolve(ctx, m)
-	if err != nil {
-		return nil, "", origin.UserError(err)
-	}
-	file = s.newStoredFile(ctx, t.Object.Size)
-	if s.cfg.CopyThroughCache && m.Status == image.Active {
-		file.source = s.readCached
-	}
-	if !t.Hashed {
-		return s.openUnhashed(ctx, m, t, file)
-	}
-	return file.setStored(t, func(ctx context.Context, i int) (chunk.Segment, error) {
-		return s.resolver.Segment(ctx, t.Object.Key, i, s.cfg.Geometry.ChunkCount(t.Object.Size))
-	}), t.ImageHash, nil
-}
-
-// openUnhashed reads all data, and compares it with the hash in the record. Later reads are compared with the digests
-// of this first one.
-func (s *Service) openUnhashed(ctx context.Context, m image.Image, t origin.Resolved, file *storedFile) (_ *storedFile, hash string, err error) {
-	p := s.newProof(m, t)
-	if _, err := file.source(ctx, t, 0, t.Object.Size, p); err != nil {
-		return nil, "", origin.UserError(err)
-	}
-	v, err := p.conclude(ctx)
-	//mutate:false TestConversionLeavesForeignAndDamagedData
-	if err == nil && !v.Good() {
-		err = image.Wrap(image.Unavailable, origin.ErrBadData, "The image's data is damaged.")
-	}
-	if err != nil {
-		return nil, "", err
-	}
-	if p.algo != "" {
-		hash = p.algo + ":" + p.want
-	}
-	manifest := p.Manifest()
-	return file.setStored(t, func(_ context.Context, i int) (chunk.Segment, error) { return manifest[i], nil }), hash, nil
 }
 
 // inspectedBytes is the begin of a disk that shows its format. The descriptor of a CD comes last, at 32 KiB.

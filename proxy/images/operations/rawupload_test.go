@@ -71,10 +71,10 @@ func TestStoreKeepsRawDiskOfQcow2Image(t *testing.T) {
 			if got, err := b.read(m); err != nil || !bytes.Equal(got, disk) {
 				t.Errorf("read %d bytes, %v", len(got), err)
 			}
-			if d, err := b.Data(t.Context(), m); err != nil || !d.IsHashed() {
+			if d, err := b.Downloader.Data(t.Context(), m); err != nil || !d.IsHashed() {
 				t.Errorf("the disk has no manifest: %v", err)
 			}
-			r := registry.Reaper{Uploads: b.reg, Deleter: b, Log: slog.New(slog.DiscardHandler)}
+			r := registry.Reaper{Uploads: b.reg, Deleter: b.Deleter, Log: slog.New(slog.DiscardHandler)}
 			if _, err := r.RunOnce(t.Context()); err != nil {
 				t.Error(err)
 			}

@@ -37,7 +37,7 @@ func TestReapedCopyIsNoFaultOfItsStore(t *testing.T) {
 				s.Stores = append(s.Stores, origin.Store{ID: "site", Type: "file", Backend: store})
 			})
 			m := b.filled([]byte("data"))
-			err = b.Copy(t.Context(), m, "site", func(int) {
+			err = b.Copier.Copy(t.Context(), m, "site", func(int) {
 				unfinished, err := filepath.Glob(filepath.Join(folder, ".glimpse-upload-*"))
 				if err != nil || len(unfinished) != 1 {
 					t.Fatalf("the unfinished files are %q: %v", unfinished, err)
@@ -47,7 +47,7 @@ func TestReapedCopyIsNoFaultOfItsStore(t *testing.T) {
 			if image.KindOf(err) != c.want || IsWriteError(err) == (c.want == image.Gone) {
 				t.Errorf("got %v", err)
 			}
-			testkit.Must(t, b.Copy(t.Context(), m, "site", nil))
+			testkit.Must(t, b.Copier.Copy(t.Context(), m, "site", nil))
 		})
 	}
 }

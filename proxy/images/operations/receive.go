@@ -121,7 +121,6 @@ var errNoFreeBuffer = errors.New("the cache has no free buffer")
 
 // buffer returns nil if the cache has no free buffer in time.
 func (a *attempt) buffer(ctx context.Context) (chunk.Buffer, error) {
-	//mutate:replace TestUploadSucceedsWithoutCacheBuffers bufferWait => 1000*bufferWait
 	soon, cancel := context.WithTimeoutCause(ctx, bufferWait, errNoFreeBuffer)
 	defer cancel()
 	bufs, err := a.keep.AcquireBuffers(soon, 1)
@@ -187,8 +186,8 @@ func isEndOfBody(err error) bool {
 
 // fits returns an error if the body is larger than allowed or announced.
 func (a *attempt) fits(ctx context.Context, size int64) error {
-	if size > a.s.cfg.Limits.SizeCap {
-		return a.s.tooLarge()
+	if size > a.s.limits.SizeCap {
+		return tooLarge(a.s.limits)
 	}
 	if a.u.Announced >= 0 && size > a.u.Announced {
 		return image.Errorf(image.Invalid, "The body has more than the %d bytes that were announced.", a.u.Announced)

@@ -17,9 +17,9 @@ func (cutAfterUpdate) ReleaseObject(context.Context, string, string, string, ima
 }
 
 func TestReaperDeletesCopyThatFailedNodeHasRemoved(t *testing.T) {
-	fromStore := func(p *pair, m image.Image) error { return p.DeleteFromStore(p.t.Context(), m, "heavy") }
+	fromStore := func(p *pair, m image.Image) error { return p.Deleter.DeleteFromStore(p.t.Context(), m, "heavy") }
 	byPatch := func(p *pair, m image.Image) error {
-		_, err := p.UpdateLocations(p.t.Context(), m.ID, nil, false, func(m *image.Image) error {
+		_, err := p.Locations.UpdateLocations(p.t.Context(), m.ID, nil, false, func(m *image.Image) error {
 			m.Locations = m.Locations[1:]
 			return nil
 		})

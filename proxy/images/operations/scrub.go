@@ -33,33 +33,33 @@ type failedScrub struct {
 
 // Scrub deletes the data of images that were deleted with a delay, longer than age ago, and of deleted images
 // that no compute host holds any more. Several nodes may run it at the same time.
-func (s *Service) Scrub(ctx context.Context, age time.Duration) (r registry.Report, err error) {
+func (s *Deleter) Scrub(ctx context.Context, age time.Duration) (r registry.Report, err error) {
 	//mutate:false TestCopyOfDatabaseDeletesNothing
-	if err := s.cfg.Registry.CheckMember(ctx); err != nil {
+	if err := s.registry.CheckMember(ctx); err != nil {
 		return r, err
 	}
 	ctx = registry.WithBulkDeletion(ctx)
 	before, _ := s.failedScrubs.Load().(failedScrubs)
 	failed, limit := failedScrubs{}, scrubMost+min(len(before), maxFailedScrubs)
 	var delayed []string
-	if s.cfg.DelayedDelete {
-		if delayed, err = s.cfg.Registry.PendingDeletes(ctx, age, limit); err != nil {
+	if s.delayedDelete {
+		if delayed, err = s.registry.PendingDeletes(ctx, age, limit); err != nil {
 			return r, err
 		}
 	}
 	defer s.failedScrubs.Store(failed)
 	finish := func(ctx context.Context, id string) (image.Image, error) {
-		return s.cfg.Registry.FinishDelete(ctx, id, age)
+		return s.registry.FinishDelete(ctx, id, age)
 	}
 	derr := s.deleteDataOf(ctx, delayed, finish, before, failed, &r)
-	unheld, held, err := s.cfg.Registry.UnheldImages(ctx, limit)
+	unheld, held, err := s.registry.UnheldImages(ctx, limit)
 	r.Seen, r.Kept = r.Seen+held, r.Kept+held
-	return r, errors.Join(derr, err, s.deleteDataOf(ctx, unheld, s.cfg.Registry.RemoveHolds, before, failed, &r))
+	return r, errors.Join(derr, err, s.deleteDataOf(ctx, unheld, s.registry.RemoveHolds, before, failed, &r))
 }
 
 // deleteDataOf deletes the data at the locations that finish returns, for several images at once. Images that have
 // failed before come last.
-func (s *Service) deleteDataOf(
+func (s *Deleter) deleteDataOf(
 	ctx context.Context, ids []string, finish func(context.Context, string) (image.Image, error),
 	before, failed failedScrubs, r *registry.Report,
 ) (first error) {
@@ -70,7 +70,6 @@ func (s *Service) deleteDataOf(
 	}
 	_ = parallel.RunJobs(ctx, parallel.Deletions(len(ids)), func(ctx context.Context, i int) error {
 		f := before[ids[i]]
-		//mutate:true TestFailingImagesWaitLongerAndBlockNoScrub
 		if now := time.Now(); !now.Before(f.next) || periodic.IsRequested(ctx) {
 			if err := pause.ForRequest(ctx); err != nil {
 				return err

@@ -23,18 +23,18 @@ func TestDelayedDeleteKeepsTheDataUntilScrubTime(t *testing.T) {
 	scrubbed, err := b.upload(b.queued(nil), strings.NewReader("two"), -1)
 	testkit.Must(t, err)
 	for _, m := range []image.Image{restored, scrubbed, b.queued(nil)} { // the last one has no data
-		testkit.Must(t, b.Delete(t.Context(), m))
+		testkit.Must(t, b.Deleter.Delete(t.Context(), m))
 		if _, err := b.reg.Get(t.Context(), m.ID); image.KindOf(err) != image.NotFound {
 			t.Errorf("users still see a deleted image: %v", err)
 		}
 	}
-	if r, err := b.Scrub(t.Context(), time.Hour); err != nil || r.Done != 0 || b.store.Len() != 2 {
+	if r, err := b.Deleter.Scrub(t.Context(), time.Hour); err != nil || r.Done != 0 || b.store.Len() != 2 {
 		t.Errorf("before scrub_time: %+v %v, %d objects", r, err, b.store.Len())
 	}
 	if _, err := b.reg.RestoreImage(t.Context(), restored.ID); err != nil {
 		t.Fatal(err)
 	}
-	if r, err := b.Scrub(t.Context(), 0); err != nil || r.Done != 1 || b.store.Len() != 1 {
+	if r, err := b.Deleter.Scrub(t.Context(), 0); err != nil || r.Done != 1 || b.store.Len() != 1 {
 		t.Errorf("after scrub_time: %+v %v, %d objects", r, err, b.store.Len())
 	}
 	m, err := b.reg.Get(t.Context(), restored.ID)
@@ -65,8 +65,8 @@ func TestOnlyTheScrubberSharesAScan(t *testing.T) {
 		})
 		m, err := b.upload(b.queued(nil), strings.NewReader("data"), -1)
 		testkit.Must(t, err)
-		testkit.Must(t, b.Delete(t.Context(), m))
-		_, err = b.Scrub(t.Context(), 0)
+		testkit.Must(t, b.Deleter.Delete(t.Context(), m))
+		_, err = b.Deleter.Scrub(t.Context(), 0)
 		if err != nil || b.store.Len() != 0 || !slices.Equal(witness.shared, []bool{delayed}) {
 			t.Errorf("delayed: %t; shared: %v, %d objects: %v", delayed, witness.shared, b.store.Len(), err)
 		}
@@ -101,11 +101,11 @@ func TestFailingImagesWaitLongerAndBlockNoScrub(t *testing.T) {
 		b := newBench(t, func(s *settings) { s.DelayedDelete = true })
 		m, err := b.upload(b.queued(nil), strings.NewReader("one"), -1)
 		testkit.Must(t, err)
-		testkit.Must(t, b.Delete(t.Context(), m))
+		testkit.Must(t, b.Deleter.Delete(t.Context(), m))
 		db := &cloggedScrubs{Registry: b.cfg.Registry, err: errors.New("the row is damaged")}
-		b.cfg.Registry = db
+		b.Deleter.registry = db
 		for run := range 48 {
-			r, err := b.Scrub(t.Context(), 0)
+			r, err := b.Deleter.Scrub(t.Context(), 0)
 			if !errors.Is(err, db.err) || r.Kept != scrubMost || run > 0 && b.store.Len() > 0 {
 				t.Fatalf("run %d: %+v, %d objects, %v", run, r, b.store.Len(), err)
 			}
@@ -113,7 +113,7 @@ func TestFailingImagesWaitLongerAndBlockNoScrub(t *testing.T) {
 		}
 		db.err = image.Errorf(image.NotFound, "The image is gone.")
 		time.Sleep(maxScrubPause)
-		if _, err := b.Scrub(t.Context(), 0); err != nil || db.attempts.Load() > 12*scrubMost {
+		if _, err := b.Deleter.Scrub(t.Context(), 0); err != nil || db.attempts.Load() > 12*scrubMost {
 			t.Errorf("%d attempts: %v", db.attempts.Load(), err)
 		}
 	})

@@ -51,7 +51,7 @@ func newDeletionSeries() *deletionSeries {
 }
 
 // joinSeries returns true if RunDeletionSeries deletes the data of a deleted image.
-func (s *Service) joinSeries(ctx context.Context, m image.Image) bool {
+func (s *Deleter) joinSeries(ctx context.Context, m image.Image) bool {
 	table := s.series.table.Load()
 	if table == nil || len(m.Locations) == 0 || s.series.lone.Allow() {
 		return false
@@ -74,12 +74,12 @@ func (s *Service) joinSeries(ctx context.Context, m image.Image) bool {
 
 // canDeleteLater excludes data that the reaper would not find after a crash; see adoptData. It also excludes stores
 // with clones: the next request may delete the parent of this object, and the store would refuse that.
-func (s *Service) canDeleteLater(ctx context.Context, m image.Image, l image.Location) bool {
+func (s *Deleter) canDeleteLater(ctx context.Context, m image.Image, l image.Location) bool {
 	st := s.stores.Of(l)
 	if st != nil && st.Backend.Caps().ReadOnly { // nothing is deleted
 		return true
 	}
-	if !s.IsReplaceable(m, l) || st.Backend.Caps().InUse {
+	if !s.stores.IsReplaceable(m, l) || st.Backend.Caps().InUse {
 		return false
 	}
 	near, err := s.canRemove(ctx, l)
@@ -89,7 +89,7 @@ func (s *Service) canDeleteLater(ctx context.Context, m image.Image, l image.Loc
 // RunDeletionSeries deletes the data that the requests of a series leave behind. After the end of ctx, it still deletes
 // the waiting data, because no node may run again. The reaper deletes what is left after seriesStopTime or a crash.
 // Without this call, each request deletes its own data.
-func (s *Service) RunDeletionSeries(ctx context.Context, table LocationTable) {
+func (s *Deleter) RunDeletionSeries(ctx context.Context, table LocationTable) {
 	s.series.table.Store(&table)
 	working, release := pause.Outlive(ctx, seriesStopTime)
 	defer release()
@@ -110,7 +110,7 @@ func (s *Service) RunDeletionSeries(ctx context.Context, table LocationTable) {
 	}
 }
 
-func (s *Service) deleteBatch(ctx context.Context, batch []image.Image) {
+func (s *Deleter) deleteBatch(ctx context.Context, batch []image.Image) {
 	if len(batch) > maxSmallBatch {
 		ctx = registry.WithDeletionsBefore(ctx, time.Now())
 	}

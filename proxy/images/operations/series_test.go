@@ -50,13 +50,13 @@ func newSeriesBench(t *testing.T, images, rows int, change func(*settings)) *ser
 		b.images = append(b.images, m)
 	}
 	filler := b.queued(nil)
-	testkit.Must(t, b.Delete(t.Context(), filler))
+	testkit.Must(t, b.Deleter.Delete(t.Context(), filler))
 	b.exec("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?)"+
 		" INSERT INTO image_locations (image_id, value, created_at, deleted, status, meta_data)"+
 		" SELECT ?, 'mem://m/old' || i, '2026-01-01 00:00:00', 1, 'deleted', '{}' FROM n", rows, filler.ID)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { b.RunDeletionSeries(ctx, b.db.DB) })
+	running.Go(func() { b.Deleter.RunDeletionSeries(ctx, b.db.DB) })
 	b.stop = func() { cancel(); running.Wait() }
 	t.Cleanup(b.stop)
 	synctest.Wait()
@@ -72,7 +72,7 @@ func (b *seriesBench) exec(query string, args ...any) {
 func (b *seriesBench) deleteAll(images []image.Image) {
 	b.t.Helper()
 	for _, m := range images {
-		testkit.Must(b.t, b.Delete(b.t.Context(), m))
+		testkit.Must(b.t, b.Deleter.Delete(b.t.Context(), m))
 	}
 }
 
@@ -175,7 +175,7 @@ func TestReaperDeletesSeriesOfFailedNode(t *testing.T) {
 		if b.store.Len() != 2 {
 			t.Fatalf("%d objects wait", b.store.Len())
 		}
-		reaper := registry.Reaper{Uploads: b.reg, Deleter: b.Service, Access: b.origin.Resolver.Reach(), Log: b.cfg.Log}
+		reaper := registry.Reaper{Uploads: b.reg, Deleter: b.Deleter, Access: b.origin.Resolver.Reach(), Log: b.cfg.Log}
 		if _, err := reaper.RunOnce(t.Context()); err != nil || b.store.Len() != 0 {
 			t.Errorf("%d objects are left: %v", b.store.Len(), err)
 		}
@@ -220,7 +220,7 @@ func TestScrubberDeletesEightImagesAtOnceAfterOneScan(t *testing.T) {
 		})
 		b.deleteAll(b.images)
 		began := time.Now()
-		r, err := b.Scrub(t.Context(), 0)
+		r, err := b.Deleter.Scrub(t.Context(), 0)
 		rounds := int(time.Since(began).Seconds())
 		if err != nil || r.Done != 24 || b.store.Len() != 0 || rounds != 3 || b.scans.Load() != 1 {
 			t.Errorf("%+v, %d objects, %d rounds, %d scans: %v", r, b.store.Len(), rounds, b.scans.Load(), err)

@@ -5,10 +5,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"sync/atomic"
 	"time"
 
-	"glimpse/backends"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/access/quota"
 	"glimpse/proxy/images/hashing"
@@ -51,7 +49,7 @@ type Registry interface {
 	RemoveHolds(ctx context.Context, imageID string) (image.Image, error)
 }
 
-// Config configures a Service. Commands that only copy, check or clean up need neither Cache nor Hashing.
+// Config configures a Set. Commands that only copy, check or clean up need neither Cache nor Hashing.
 type Config struct {
 	Registry  Registry
 	Resolver  *origin.Resolver
@@ -86,81 +84,56 @@ type Config struct {
 	Log           *slog.Logger  // nil: no log
 }
 
-// Service uploads, downloads, copies and deletes images. Several goroutines may use it.
-type Service struct {
-	cfg      Config
-	resolver *origin.Resolver
-	reader   *origin.Reader
-	stores   *origin.Stores
-	twins    *twins.Guard
-	series   *deletionSeries
-	temp     *gate.Gate // for the parts in Config.TempDir
-
-	conversions, earlyConversions *pause.Slots // see maxConversions
-
-	commandMemory *semaphore.Weighted // see commandBuffers
-	partBytes     atomic.Int64        // of the parts that all uploads are sending
-	failedScrubs  atomic.Value        // of the last run of Scrub
+// Set has all parts of this package. Several goroutines may use each part. Only the code that builds a node or a
+// command needs the whole Set.
+type Set struct {
+	Downloader *Downloader
+	Uploader   *Uploader
+	Copier     *Copier
+	Locations  *Locations
+	Deleter    *Deleter
 }
 
-// New returns a Service.
-func New(c Config) (*Service, error) {
+// New returns the connected parts.
+func New(c Config) (*Set, error) {
 	c.LeaseRenew = cmp.Or(c.LeaseRenew, 20*time.Second)
 	c.Geometry = cmp.Or(c.Geometry, chunk.DefaultGeometry)
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	if c.HashAlgo != "sha256" && c.HashAlgo != "sha512" {
 		return nil, fmt.Errorf("api.hashing_algorithm: %q is not sha256 or sha512", c.HashAlgo)
 	}
-	guard := twins.New(twins.Config{
-		Registry: c.Registry, Stores: c.Stores, Resolver: c.Resolver, Remote: c.OpenRemote, NodeID: c.NodeID,
-		Log: c.Log,
-	})
-	return &Service{
-		cfg: c, twins: guard, resolver: c.Resolver, reader: c.Reader, stores: c.Stores, temp: gate.New(gate.Config{}),
-		commandMemory: semaphore.NewWeighted(commandBuffers), series: newDeletionSeries(),
+	p := &Set{}
+	p.Downloader = &Downloader{
+		registry: c.Registry, resolver: c.Resolver, cache: c.Cache, hashing: c.Hashing, geometry: c.Geometry,
+	}
+	p.Deleter = &Deleter{
+		registry: c.Registry, resolver: c.Resolver, stores: c.Stores, cache: c.Cache,
+		delayedDelete: c.DelayedDelete, nodeID: c.NodeID, log: c.Log,
+		series: newDeletionSeries(),
+		twins: twins.New(twins.Config{
+			Registry: c.Registry, Stores: c.Stores, Resolver: c.Resolver, Remote: c.OpenRemote,
+			NodeID: c.NodeID, Log: c.Log,
+		}),
+	}
+	p.Locations = &Locations{
+		deleter: p.Deleter, registry: c.Registry, stores: c.Stores, hashing: c.Hashing, limits: c.Limits,
+		quotas: c.Quotas, log: c.Log,
+	}
+	p.Uploader = &Uploader{
+		locations: p.Locations, deleter: p.Deleter, registry: c.Registry, resolver: c.Resolver, reader: c.Reader,
+		stores: c.Stores, cache: c.Cache, buffers: c.Buffers, hashing: c.Hashing, hashLimit: c.HashLimit,
+		geometry: c.Geometry, limits: c.Limits, hashAlgo: c.HashAlgo, hashAfterUpload: c.HashAfterUpload,
+		requireFormatMatch: c.RequireFormatMatch, ignoredGPTChecks: c.IgnoredGPTChecks,
+		certificates: c.Certificates, quotas: c.Quotas, nodeID: c.NodeID, tempDir: c.TempDir,
+		leaseRenew: c.LeaseRenew, log: c.Log,
+		temp: gate.New(gate.Config{}), commandMemory: semaphore.NewWeighted(commandBuffers),
 		conversions: pause.NewSlots(maxConversions, 1), earlyConversions: pause.NewSlots(maxConversions, 1),
-	}, nil
-}
-
-// Quotas returns the quotas of the projects. It may be nil, which means no quotas.
-func (s *Service) Quotas() *quota.Service { return s.cfg.Quotas }
-
-// Stores returns the configured image stores.
-func (s *Service) Stores() *origin.Stores { return s.stores }
-
-// Share updates the access rights in stores with accounts of users: a Glance beside Glimpse reads with the rights of
-// its users. It follows each upload, and changes of visibility, locations or members. Errors are only logged, because
-// Glimpse does not need these rights.
-func (s *Service) Share(ctx context.Context, m image.Image) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
-	defer cancel()
-	for _, l := range m.Locations {
-		st := s.stores.Of(l)
-		if st == nil || st.ReadOnly {
-			continue
-		}
-		t, ok := backends.AsTenantStore(st.Backend)
-		if !ok {
-			continue
-		}
-		everybody := m.Visibility == image.Public || m.Visibility == image.Community
-		projects, err := s.readers(ctx, m, everybody)
-		if err == nil {
-			err = t.SetReaders(ctx, origin.Locator(m.ID, l), everybody, projects)
-		}
-		if err != nil {
-			s.cfg.Log.WarnContext(ctx, "could not update the access rights of an image in the account of its owner", "image", m.ID, "store", st.ID, "error", err)
-		}
 	}
-}
-
-func (s *Service) readers(ctx context.Context, m image.Image, everybody bool) (projects []string, err error) {
-	if everybody {
-		return nil, nil
+	p.Copier = &Copier{
+		uploader: p.Uploader, locations: p.Locations, registry: c.Registry, resolver: c.Resolver,
+		reader: c.Reader, stores: c.Stores, cache: c.Cache, hashLimit: c.HashLimit, geometry: c.Geometry,
+		limits: c.Limits, hashAlgo: c.HashAlgo, quotas: c.Quotas, copyThroughCache: c.CopyThroughCache,
+		nodeID: c.NodeID, log: c.Log,
 	}
-	members, err := s.cfg.Registry.Members(ctx, m.ID)
-	for _, member := range members {
-		projects = append(projects, member.MemberID)
-	}
-	return projects, err
+	return p, nil
 }

@@ -46,7 +46,7 @@ func TestUploadUsesAccountOfUser(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		m, err := b.Upload(t.Context(), Upload{Image: m, Body: strings.NewReader("x"), Announced: 1, Token: token})
+		m, err := b.Uploader.Upload(t.Context(), Upload{Image: m, Body: strings.NewReader("x"), Announced: 1, Token: token})
 		testkit.Must(t, err)
 		return m
 	}
@@ -62,7 +62,7 @@ func TestUploadUsesAccountOfUser(t *testing.T) {
 	}
 	a.err = errors.New("refused")
 	m.Visibility = image.Private
-	b.Share(t.Context(), m) // the error is only logged
+	b.Locations.Share(t.Context(), m) // the error is only logged
 	if len(a.lists) != 5 {
 		t.Error("the store was not called")
 	}

@@ -90,7 +90,7 @@ func TestSignatureOfUploadIsVerified(t *testing.T) {
 			if _, err := b.reg.Update(t.Context(), stale.ID, func(m *image.Image) error { m.Properties = properties; return nil }); err != nil {
 				t.Fatal(err)
 			}
-			m, err := b.Upload(t.Context(), Upload{Image: stale, Body: bytes.NewReader(c.body), Announced: -1, Token: "users-token"})
+			m, err := b.Uploader.Upload(t.Context(), Upload{Image: stale, Body: bytes.NewReader(c.body), Announced: -1, Token: "users-token"})
 			if c.want != "" {
 				if image.KindOf(err) != image.Invalid || !strings.Contains(err.Error(), c.want) {
 					t.Errorf("got %v, want %q", err, c.want)

@@ -6,15 +6,12 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"io"
 	"slices"
 
 	"glimpse/proxy/access/quota"
 	"glimpse/proxy/formats/inspect"
-	"glimpse/proxy/images/origin"
 	"glimpse/proxy/images/signature"
 	"glimpse/registry"
-	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
 )
 
@@ -36,12 +33,12 @@ type findings struct {
 
 // Stage stores the body without making the image active. It gets the status uploading. The
 // errors and the cleanup are those of Upload, except that any content with the expected hash is accepted.
-func (s *Service) Stage(ctx context.Context, u Staging) (image.Image, error) {
-	m, err := s.cfg.Registry.Get(ctx, u.Image.ID)
+func (s *Uploader) Stage(ctx context.Context, u Staging) (image.Image, error) {
+	m, err := s.registry.Get(ctx, u.Image.ID)
 	if err != nil {
 		return m, err
 	}
-	if err := s.cfg.Quotas.Check(ctx, m.OwnerID(), quota.Stage, 0); err != nil {
+	if err := s.quotas.Check(ctx, m.OwnerID(), quota.Stage, 0); err != nil {
 		return m, err
 	}
 	u.Image = m
@@ -53,7 +50,7 @@ func (s *Service) Stage(ctx context.Context, u Staging) (image.Image, error) {
 		name = privateName
 	}
 	return s.runAttempt(ctx, u.Upload, uploadKind{
-		begin: s.cfg.Registry.BeginStaging, checked: !u.Unchecked, staged: true, naming: name,
+		begin: s.registry.BeginStaging, checked: !u.Unchecked, staged: true, naming: name,
 		complete: func(ctx context.Context, token string, v registry.Activation, r received) (image.Image, error) {
 			f := findings{Format: r.format, Hash: u.Expected}
 			//mutate:true proxy/images/importing.TestStagedDataIsJudgedAtImport
@@ -64,7 +61,7 @@ func (s *Service) Stage(ctx context.Context, u Staging) (image.Image, error) {
 			if err != nil {
 				return image.Image{}, err
 			}
-			return s.cfg.Registry.CompleteStaging(ctx, token, v, checks, func(m *image.Image) error {
+			return s.registry.CompleteStaging(ctx, token, v, checks, func(m *image.Image) error {
 				if u.Host != "" {
 					m.Properties[registry.StageHostProperty] = u.Host
 				}
@@ -107,7 +104,9 @@ func StagedHasHash(up registry.StagedUpload, h image.FileHash) bool {
 // CheckStaged checks staged data for an image with both formats, without reading it. It
 // returns the virtual size. final is false if the data must be read. That is necessary if the staging has not verified the
 // signature, or if one of the stores converts the data to a raw disk.
-func (s *Service) CheckStaged(m image.Image, up registry.StagedUpload, stores []string) (virtual *int64, final bool, err error) {
+func (s *Uploader) CheckStaged(
+	m image.Image, up registry.StagedUpload, stores []string,
+) (virtual *int64, final bool, err error) {
 	var f findings
 	if err := json.Unmarshal(up.Checks, &f); err != nil {
 		return nil, false, err
@@ -120,113 +119,33 @@ func (s *Service) CheckStaged(m image.Image, up registry.StagedUpload, stores []
 // Import stores the body as the data of an image with the status importing. fn adds the location to the record, and
 // may make the image active. The record in u may have other formats than the stored one. After an error, the image
 // keeps its status, and the written data is removed.
-func (s *Service) Import(ctx context.Context, u Upload, fn func(*image.Image, registry.Activation) error) (image.Image, error) {
+func (s *Uploader) Import(
+	ctx context.Context, u Upload, fn func(*image.Image, registry.Activation) error,
+) (image.Image, error) {
 	return s.runAttempt(ctx, u, s.importKind(fn))
 }
 
-func (s *Service) importKind(fn func(*image.Image, registry.Activation) error) uploadKind {
+func (s *Uploader) importKind(fn func(*image.Image, registry.Activation) error) uploadKind {
 	return uploadKind{
-		begin: s.cfg.Registry.BeginImport, checked: true, naming: publicIfFree,
+		begin: s.registry.BeginImport, checked: true, naming: publicIfFree,
 		complete: func(ctx context.Context, token string, v registry.Activation, _ received) (image.Image, error) {
-			return s.cfg.Registry.CompleteImport(ctx, token, v, func(m *image.Image) error { return fn(m, v) })
+			return s.registry.CompleteImport(ctx, token, v, func(m *image.Image) error { return fn(m, v) })
 		},
 	}
 }
 
-// ImportDisk is Import for the raw disk in the qcow2 file that the image has already, or else for that file. u needs no Body.
-func (s *Service) ImportDisk(ctx context.Context, u Upload, fn func(*image.Image, registry.Activation) error) (image.Image, error) {
-	st, err := s.uploadStore(u)
-	if err != nil {
-		return image.Image{}, err
-	}
-	file, hash, err := s.openStored(ctx, u.Image)
-	if err != nil {
-		return image.Image{}, err
-	}
-	kind := s.importKind(fn)
-	converted := registry.Conversion{DiskFormat: "raw", Uploaded: describeFile(u.Image, file.size, hash)}
-	a := &attempt{uploadKind: kind, s: s, u: u, st: st, converted: &converted}
-	o, err := a.writeDisk(ctx, file, a.diskLimit(), func(int64) (err error) {
-		a.up, err = a.begin(ctx, u.Image.ID, st.ID, s.cfg.NodeID)
-		return err
-	})
-	if err == nil {
-		var m image.Image
-		if m, err = a.finish(ctx, o); err == nil {
-			return m, nil
-		}
-	}
-	if a.up.Token != "" {
-		a.abandon(ctx)
-	}
-	if a.unknown || !isObstacle(ctx, err) {
-		return image.Image{}, err
-	}
-	kind.obstacle = s.explainObstacle(ctx, u.Image.ID, err)
-	body, size, err := s.OpenVerified(ctx, u.Image)
-	if err != nil {
-		return image.Image{}, err
-	}
-	defer body.Close()
-	u.Body, u.Announced = body, size
-	return s.runAttempt(ctx, u, kind)
-}
-
-// OpenVerified reads an image from its store. The body ends with an error if the data is damaged.
-func (s *Service) OpenVerified(ctx context.Context, m image.Image) (body io.ReadCloser, size int64, err error) {
-	t, err := s.resolver.Resolve(ctx, m)
-	if err != nil {
-		return nil, 0, origin.UserError(err)
-	}
-	return pause.Pipe(ctx, func(ctx context.Context, w io.Writer) error {
-		p := s.newProof(m, t)
-		_, err := s.reader.Transfer(ctx, t, io.MultiWriter(p, w))
-		if err == nil {
-			var v Verdict
-			if v, err = p.conclude(ctx); err == nil && !v.Good() {
-				err = origin.ErrBadData
-			}
-		}
-		if err != nil {
-			return origin.UserError(err)
-		}
-		return nil
-	}), t.Object.Size, nil
-}
-
-// DeleteRemoved deletes the data of locations that have left the record. After an error, the reaper tries again.
-func (s *Service) DeleteRemoved(ctx context.Context, m image.Image, removed []image.Location) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
-	defer cancel()
-	s.deleteAllData(ctx, m, removed)
-}
-
-// discardStaged deletes the staged data of a deleted image. If that fails, the reaper tries again.
-func (s *Service) discardStaged(ctx context.Context, imageID string) {
-	up, err := s.cfg.Registry.StagedUpload(ctx, imageID)
-	if image.KindOf(err) == image.NotFound {
-		return
-	}
-	if err == nil {
-		err = s.dispose(ctx, up.Upload)
-	}
-	if err != nil {
-		s.cfg.Log.Log(ctx, registry.LogLevel(err), "the staged data of a deleted image could not be removed: the reaper tries again", "image", imageID, "error", err)
-	}
-}
-
 // CanWrite reports whether this node can write to all these stores. Nodes of another zone may be able to.
-func (s *Service) CanWrite(stores []string) bool {
+func (s *Uploader) CanWrite(stores []string) bool {
 	reach := s.resolver.Reach().Stores
 	return !slices.ContainsFunc(stores, func(id string) bool { return !slices.Contains(reach, id) })
 }
 
 // FindReader returns the only node that can read an image from a store, or "" if several nodes can.
-func (s *Service) FindReader(ctx context.Context, m image.Image) (node string, err error) {
+func (s *Uploader) FindReader(ctx context.Context, m image.Image) (node string, err error) {
 	for _, l := range s.stores.ByWeight(m) {
 		holder := ""
 		if st := s.stores.Of(l); st != nil && st.Unshared {
-			if holder, err = s.cfg.Registry.Holder(ctx, l.ID); err != nil {
+			if holder, err = s.registry.Holder(ctx, l.ID); err != nil {
 				return "", err
 			}
 		}

@@ -58,17 +58,6 @@ type storedFile struct {
 // rangeReader writes a part of an object to w.
 type rangeReader func(ctx context.Context, at origin.Resolved, off, n int64, w io.Writer) (int64, error)
 
-// readCached is the rangeReader for Config.CopyThroughCache.
-func (s *Service) readCached(ctx context.Context, at origin.Resolved, off, n int64, w io.Writer) (int64, error) {
-	body, err := s.cfg.Cache.Open(ctx, at.Object.With(chunk.ForLater), off, n)
-	if err != nil {
-		return 0, markInterruption(err)
-	}
-	defer body.Close()
-	sent, err := body.WriteTo(w)
-	return sent, markInterruption(err)
-}
-
 type loadedChunk struct {
 	index int64
 	ready chan struct{} // closed when data and err are set
@@ -77,8 +66,8 @@ type loadedChunk struct {
 }
 
 // newStoredFile returns a file with size bytes. The caller calls setStored when the store has it.
-func (s *Service) newStoredFile(ctx context.Context, size int64) *storedFile {
-	return &storedFile{ctx: ctx, source: s.reader.ReadRange, size: size, chunk: s.cfg.Geometry.ChunkSize, stored: make(chan struct{}), sums: map[int64][]uint64{}, seed: maphash.MakeSeed(), more: make(chan struct{})}
+func (s *Uploader) newStoredFile(ctx context.Context, size int64) *storedFile {
+	return &storedFile{ctx: ctx, source: s.reader.ReadRange, size: size, chunk: s.geometry.ChunkSize, stored: make(chan struct{}), sums: map[int64][]uint64{}, seed: maphash.MakeSeed(), more: make(chan struct{})}
 }
 
 func (f *storedFile) setStored(at origin.Resolved, segment func(ctx context.Context, i int) (chunk.Segment, error)) *storedFile {

@@ -18,7 +18,7 @@ func TestLaterReadsOfDamagedChunkFail(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	file, _, err := b.openStored(t.Context(), m)
+	file, _, err := b.Copier.openStored(t.Context(), m)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -40,7 +40,7 @@ func lostKey(imageID string) string { return imageID + "-" + strings.Repeat("0f"
 func TestSweepLeavesUploadsOfGlanceInS3(t *testing.T) {
 	b := newBench(t, func(c *settings) { c.Stores[0].Backend = struct{ backends.Store }{c.Stores[0].Backend} })
 	b.halfDone(uuid.New().String())
-	if r, err := b.Sweep(t.Context(), 0); err != nil || b.pending() != 1 {
+	if r, err := b.Deleter.Sweep(t.Context(), 0); err != nil || b.pending() != 1 {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
@@ -99,7 +99,7 @@ func TestSweepRemovesOnlyAbandonedObjects(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			key := c.key()
 			b.halfDone(key)
-			r, err := b.Sweep(t.Context(), c.idle)
+			r, err := b.Deleter.Sweep(t.Context(), c.idle)
 			if err != nil {
 				t.Error(err)
 			}
@@ -115,13 +115,13 @@ func TestSweepRemovesOnlyAbandonedObjects(t *testing.T) {
 func TestSweepRemovesNothingWithoutRegistry(t *testing.T) {
 	b := newBench(t, func(c *settings) { c.Stores[0].ReadOnly = true })
 	b.halfDone(lostKey(uuid.New().String()))
-	if r, err := b.Sweep(t.Context(), 0); err != nil || r.Seen != 0 {
+	if r, err := b.Deleter.Sweep(t.Context(), 0); err != nil || r.Seen != 0 {
 		t.Errorf("a read-only store: %+v, %v", r, err)
 	}
 	b = newBench(t, nil)
 	b.halfDone(lostKey(uuid.New().String()))
 	b.reg.Registry = mute{b.reg.Registry}
-	if r, err := b.Sweep(t.Context(), 0); err == nil || r.Done != 0 || b.pending() != 1 {
+	if r, err := b.Deleter.Sweep(t.Context(), 0); err == nil || r.Done != 0 || b.pending() != 1 {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
@@ -170,13 +170,13 @@ func TestSharedStoreIsListedOnceADay(t *testing.T) {
 		n1 := newBench(t, func(c *settings) { s.Store, c.Stores[0].Backend = c.Stores[0].Backend, s })
 		n2 := newBench(t, func(c *settings) { c.Registry, c.NodeID, c.Stores[0].Backend = n1.reg, "n2", s })
 		n1.halfDone(lostKey(uuid.New().String()))
-		if _, err := n1.SweepDue(t.Context(), 0, false); !errors.Is(err, s.fault) {
+		if _, err := n1.Deleter.SweepDue(t.Context(), 0, false); !errors.Is(err, s.fault) {
 			t.Fatal(err)
 		}
 		s.fault, s.emptied = nil, 0
 		for hour := range 26 {
 			for _, n := range []*bench{n2, n1} {
-				_, err := n.SweepDue(t.Context(), 0, false)
+				_, err := n.Deleter.SweepDue(t.Context(), 0, false)
 				testkit.Must(t, err)
 			}
 			if s.listings != 1+hour/24 || s.emptied != 2*(hour+1) || n1.pending() != 0 {
@@ -184,7 +184,7 @@ func TestSharedStoreIsListedOnceADay(t *testing.T) {
 			}
 			time.Sleep(time.Hour)
 		}
-		if _, err := n1.Sweep(t.Context(), 0); err != nil || s.listings != 3 {
+		if _, err := n1.Deleter.Sweep(t.Context(), 0); err != nil || s.listings != 3 {
 			t.Errorf("%d listings after the command: %v", s.listings, err)
 		}
 	})
@@ -201,7 +201,7 @@ func TestRequestedSweepListsAtOnce(t *testing.T) {
 			want  int
 		}{{n1, 0, 1}, {n1, 0, 2}, {n2, 0, 2}, {n2, 2 * time.Minute, 3}} {
 			time.Sleep(c.after)
-			if _, err := c.node.SweepDue(t.Context(), 0, true); err != nil || s.listings != c.want {
+			if _, err := c.node.Deleter.SweepDue(t.Context(), 0, true); err != nil || s.listings != c.want {
 				t.Errorf("request %d: %d listings, %v", i, s.listings, err)
 			}
 		}
@@ -225,11 +225,11 @@ func TestDeletionOfLocationListsNoStore(t *testing.T) {
 	s.Store = b.store
 	m, err := b.upload(b.queued(nil), strings.NewReader("data"), -1)
 	testkit.Must(t, err)
-	if err := b.Delete(t.Context(), m); err != nil || s.calls != 0 || b.store.Len() != 0 {
+	if err := b.Deleter.Delete(t.Context(), m); err != nil || s.calls != 0 || b.store.Len() != 0 {
 		t.Errorf("%d listings, %d objects: %v", s.calls, b.store.Len(), err)
 	}
 	b.halfDone(lostKey(m.ID))
-	err = b.DeleteLocator(t.Context(), "main", image.Secret("mem://m/"+lostKey(m.ID)))
+	err = b.Deleter.DeleteLocator(t.Context(), "main", image.Secret("mem://m/"+lostKey(m.ID)))
 	if err != nil || b.pending() != 0 {
 		t.Errorf("the unfinished object stays: %v", err)
 	}

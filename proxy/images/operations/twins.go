@@ -12,13 +12,13 @@ import (
 )
 
 // Twins returns the guard for objects with twins.
-func (s *Service) Twins() *twins.Guard { return s.twins }
+func (s *Deleter) Twins() *twins.Guard { return s.twins }
 
 // MayDelete implements registry.Deleter.
-func (s *Service) MayDelete(ctx context.Context, at registry.ImageLocation, everywhere bool) (bool, error) {
+func (s *Deleter) MayDelete(ctx context.Context, at registry.ImageLocation, everywhere bool) (bool, error) {
 	may, err := s.twins.MayDelete(ctx, at, everywhere)
 	if !may && err == nil {
-		s.cfg.Log.InfoContext(ctx, "a deletion ends without deleting: the object is gone, or another location uses it",
+		s.log.InfoContext(ctx, "a deletion ends without deleting: the object is gone, or another location uses it",
 			"image", at.ImageID, "store", s.stores.NameOf(at.Location))
 	}
 	return may, classifyDeleteError(ctx, err)
@@ -26,7 +26,7 @@ func (s *Service) MayDelete(ctx context.Context, at registry.ImageLocation, ever
 
 // findProvenCopy returns a location with all data of the image that is provably not the object of l. The location
 // with the id complete has all data.
-func (s *Service) findProvenCopy(ctx context.Context, m image.Image, l image.Location, complete int64) (int64, error) {
+func (s *Deleter) findProvenCopy(ctx context.Context, m image.Image, l image.Location, complete int64) (int64, error) {
 	others, silent, err := s.twins.OtherObjects(ctx, m, l)
 	if doubt, ok := errors.AsType[*registry.DoubtError](err); ok && image.KindOf(err) != image.Unavailable {
 		return 0, image.Wrap(image.Conflict, err, "The stores can't prove that the image's data in the store "+

@@ -19,7 +19,7 @@ import (
 func (d Data) IsUnchecked() bool { return hashing.IsUnchecked(d.copies) }
 
 // CurrentData is Data, but notices at once that another node has hashed the image.
-func (s *Service) CurrentData(ctx context.Context, m image.Image) (Data, error) {
+func (s *Downloader) CurrentData(ctx context.Context, m image.Image) (Data, error) {
 	d, err := s.Data(ctx, m)
 	if err != nil || !d.IsUnchecked() {
 		return d, err
@@ -29,30 +29,7 @@ func (s *Service) CurrentData(ctx context.Context, m image.Image) (Data, error) 
 }
 
 // Rejected returns the last time at which a node has found wrong data of the image, or the zero time.
-func (d Data) Rejected() time.Time { return d.s.cfg.Hashing.Rejected(origin.ImageID(d.copies.Object)) }
-
-// Download is Open for a client. The end of unchecked data follows only after its hash; see package holdback.
-func (d Data) Download(ctx context.Context, off, n int64) (chunk.Body, error) {
-	if n == 0 || off+n != d.Size {
-		return d.Open(ctx, off, n)
-	}
-	gate, err := holdback.NewGate(off, d.Size, d.Rejected)
-	if err != nil {
-		return nil, err
-	}
-	if m, _ := d.copies.Record(); off > 0 && d.IsUnchecked() { // a short range must not cause a needless hash
-		if now, err := d.s.CurrentData(ctx, m); err == nil && now.IsHashed() && now.Size == d.Size {
-			d = now
-		}
-	}
-	b, opened, err := d.open(ctx, off, n)
-	//mutate:true proxy/api.TestDamagedImageOfGlanceHasNoEnd
-	if err != nil || !opened.IsUnchecked() {
-		return b, err
-	}
-	check := opened.follow()
-	return gate.Hold(ctx, b, off, holdback.Check{Allow: check.Allow, Wait: check.Wait})
-}
+func (d Data) Rejected() time.Time { return d.s.hashing.Rejected(origin.ImageID(d.copies.Object)) }
 
 // HoldBackEnd is Download for size bytes that open makes of data from BindToCopy.
 func (d Data) HoldBackEnd(size int64, open holdback.OpenFunc) holdback.OpenFunc {
@@ -108,5 +85,5 @@ func (d Data) AwaitHash(ctx context.Context, patience time.Duration) (err error)
 func (d Data) follow() hashing.Check {
 	m, _ := d.copies.Record()
 	d.copies, d.purpose = d.copies.Alone(), chunk.BackgroundPurpose(m.Properties)
-	return d.s.cfg.Hashing.Follow(d.copies, d.Open)
+	return d.s.hashing.Follow(d.copies, d.Open)
 }

@@ -18,7 +18,7 @@ func (b *bench) importing(data []byte, claim string) image.Image {
 	b.t.Helper()
 	m := b.queued(nil)
 	b.store.Replace(m.ID, data)
-	m, err := b.UpdateLocations(b.t.Context(), m.ID, nil, true, func(m *image.Image) error {
+	m, err := b.Locations.UpdateLocations(b.t.Context(), m.ID, nil, true, func(m *image.Image) error {
 		m.Size = new(int64(len(data)))
 		m.Locations = []image.Location{{URL: image.Secret("mem://m/" + m.ID), Metadata: map[string]string{"store": "main"}, Status: "active"}}
 		if claim == "" {

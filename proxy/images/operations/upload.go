@@ -5,22 +5,62 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/access/quota"
+	"glimpse/proxy/images/hashing"
 	"glimpse/proxy/images/origin"
 	"glimpse/proxy/images/signature"
 	"glimpse/registry"
 	"glimpse/registry/base/meter"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/vfs/gate"
 	"glimpse/registry/image"
+
+	"golang.org/x/sync/semaphore"
 )
 
 // cleanupTime limits the work for an upload after its request has ended.
 const cleanupTime = 30 * time.Second
+
+// Uploader writes new objects to the stores: for uploads, for staged data and for imports.
+type Uploader struct {
+	locations *Locations
+	deleter   *Deleter
+
+	// See Config.
+	registry           Registry
+	resolver           *origin.Resolver
+	reader             *origin.Reader
+	stores             *origin.Stores
+	cache              Cache
+	buffers            origin.Buffers
+	hashing            *hashing.Service
+	hashLimit          *hashing.Limit
+	geometry           chunk.Geometry
+	limits             image.Limits
+	hashAlgo           string
+	hashAfterUpload    bool
+	requireFormatMatch bool
+	ignoredGPTChecks   []string
+	certificates       signature.Certificates
+	quotas             *quota.Service
+	nodeID             string
+	tempDir            string
+	leaseRenew         time.Duration
+	log                *slog.Logger
+
+	temp          *gate.Gate          // for the parts in tempDir
+	commandMemory *semaphore.Weighted // see commandBuffers
+	partBytes     atomic.Int64        // of the parts that all uploads are sending
+
+	conversions, earlyConversions *pause.Slots // see maxConversions
+}
 
 // Upload is a request to store the data of an image. The caller has checked the permission.
 type Upload struct {
@@ -45,9 +85,9 @@ type Upload struct {
 
 // Upload stores the body and makes the image active. After an error, the image is queued again, unless it was deleted
 // or has another upload. The written data is removed at once or by the reaper.
-func (s *Service) Upload(ctx context.Context, u Upload) (image.Image, error) {
+func (s *Uploader) Upload(ctx context.Context, u Upload) (image.Image, error) {
 	// The caller's record may come from a cache, and miss properties that were just set.
-	m, err := s.cfg.Registry.Get(ctx, u.Image.ID)
+	m, err := s.registry.Get(ctx, u.Image.ID)
 	if err != nil {
 		return image.Image{}, err
 	}
@@ -57,10 +97,10 @@ func (s *Service) Upload(ctx context.Context, u Upload) (image.Image, error) {
 	}
 	return s.runAttempt(ctx, u, uploadKind{
 		//mutate:replace TestImageWithExpectedHashIsHashedBeforeItIsActive && u.Expected == "" =>
-		begin: s.cfg.Registry.BeginUpload, checked: true, naming: publicIfFree, hashLater: s.cfg.HashAfterUpload && u.Expected == "",
+		begin: s.registry.BeginUpload, checked: true, naming: publicIfFree, hashLater: s.hashAfterUpload && u.Expected == "",
 		complete: func(ctx context.Context, token string, v registry.Activation, _ received) (image.Image, error) {
 			v.VerifiedHash = u.Expected
-			return s.cfg.Registry.CompleteUpload(ctx, token, v)
+			return s.registry.CompleteUpload(ctx, token, v)
 		},
 	})
 }
@@ -80,7 +120,7 @@ type uploadKind struct {
 	obstacle string
 }
 
-func (s *Service) runAttempt(ctx context.Context, u Upload, kind uploadKind) (image.Image, error) {
+func (s *Uploader) runAttempt(ctx context.Context, u Upload, kind uploadKind) (image.Image, error) {
 	st, err := s.uploadStore(u)
 	if err != nil {
 		return image.Image{}, err
@@ -104,7 +144,7 @@ func (s *Service) runAttempt(ctx context.Context, u Upload, kind uploadKind) (im
 		//mutate:delete TestSignedImageIsHashedBeforeItIsActive
 		a.hashLater = a.hashLater && a.signed == nil
 	}
-	if a.up, err = kind.begin(registry.WithUploadRequest(ctx, u.Request), u.Image.ID, st.ID, s.cfg.NodeID); err != nil {
+	if a.up, err = kind.begin(registry.WithUploadRequest(ctx, u.Request), u.Image.ID, st.ID, s.nodeID); err != nil {
 		return image.Image{}, err
 	}
 	m, err := a.run(ctx)
@@ -116,7 +156,7 @@ func (s *Service) runAttempt(ctx context.Context, u Upload, kind uploadKind) (im
 }
 
 // uploadStore returns the store for an upload, after all checks that are possible before the image is changed.
-func (s *Service) uploadStore(u Upload) (*origin.Store, error) {
+func (s *Uploader) uploadStore(u Upload) (*origin.Store, error) {
 	id := u.Store
 	id = cmp.Or(id, s.stores.DefaultID())
 	st := s.stores.ByID(id)
@@ -127,20 +167,20 @@ func (s *Service) uploadStore(u Upload) (*origin.Store, error) {
 		return nil, image.Errorf(image.Invalid, "Store %.64q is not configured.", id)
 	case st.ReadOnly:
 		return nil, image.Errorf(image.Gone, "Store %s takes no uploads.", id)
-	case u.Announced > s.cfg.Limits.SizeCap:
-		return nil, s.tooLarge()
+	case u.Announced > s.limits.SizeCap:
+		return nil, tooLarge(s.limits)
 	}
 	return st, nil
 }
 
-func (s *Service) tooLarge() error {
-	return image.Errorf(image.TooLarge, "Image exceeds the size limit of %d bytes.", s.cfg.Limits.SizeCap)
+func tooLarge(limits image.Limits) error {
+	return image.Errorf(image.TooLarge, "Image exceeds the size limit of %d bytes.", limits.SizeCap)
 }
 
 // attempt is a running upload.
 type attempt struct {
 	uploadKind
-	s  *Service
+	s  *Uploader
 	u  Upload
 	st *origin.Store
 	up registry.Upload
@@ -198,9 +238,9 @@ func (a *attempt) finish(parent context.Context, o stored) (image.Image, error) 
 	}
 	a.publish(m, o)
 	if o.late {
-		a.s.cfg.Hashing.Wake() // the chunks are in the cache now
+		a.s.hashing.Wake() // the chunks are in the cache now
 	}
-	a.s.Share(ctx, m)
+	a.s.locations.Share(ctx, m)
 	return m, nil
 }
 
@@ -230,9 +270,8 @@ func (a *attempt) writeLeased(parent context.Context, write func(context.Context
 		return cause // the cause says more than the error that it led to
 	}
 	// The reaper removes the unfinished object of an expired attempt, and the store may notice that before the renewal.
-	//mutate:false TestReapedCopyIsNoFaultOfItsStore
 	if errors.Is(err, errWrite) {
-		over := a.s.cfg.Registry.RenewUpload(ctx, a.up.Token)
+		over := a.s.registry.RenewUpload(ctx, a.up.Token)
 		if image.KindOf(over) == image.Gone {
 			return over
 		}
@@ -243,12 +282,12 @@ func (a *attempt) writeLeased(parent context.Context, write func(context.Context
 // renew renews the lease until stop is called. It cancels the upload if the registry answers that the attempt is over.
 func (a *attempt) renew(ctx context.Context, cancel context.CancelCauseFunc) (stop func()) {
 	failing := false
-	return pause.Every(ctx, a.s.cfg.LeaseRenew, func(ctx context.Context) {
-		err := a.s.cfg.Registry.RenewUpload(ctx, a.up.Token)
+	return pause.Every(ctx, a.s.leaseRenew, func(ctx context.Context) {
+		err := a.s.registry.RenewUpload(ctx, a.up.Token)
 		if image.KindOf(err) == image.Gone {
 			cancel(image.Wrap(image.Gone, err, "The image was deleted, or its upload ended, while data was being received."))
 		} else if err != nil && !failing && ctx.Err() == nil {
-			a.s.cfg.Log.Warn("the lease of an upload could not be renewed: the node keeps trying", "image", a.up.ImageID, "error", err)
+			a.s.log.Warn("the lease of an upload could not be renewed: the node keeps trying", "image", a.up.ImageID, "error", err)
 		}
 		failing = err != nil
 	})
@@ -312,9 +351,9 @@ func (a *attempt) create(ctx context.Context) (err error) {
 	if !a.replaces {
 		if err := outlast(func() (err error) {
 			if a.source != nil {
-				return a.s.cfg.Quotas.ReserveAll(ctx, a.up.Token, a.u.Image.OwnerID(), a.u.Announced)
+				return a.s.quotas.ReserveAll(ctx, a.up.Token, a.u.Image.OwnerID(), a.u.Announced)
 			}
-			a.space, err = a.s.cfg.Quotas.Reserve(ctx, a.up.Token, a.u.Image.OwnerID(), a.u.Announced)
+			a.space, err = a.s.quotas.Reserve(ctx, a.up.Token, a.u.Image.OwnerID(), a.u.Announced)
 			return err
 		}); err != nil {
 			return err
@@ -328,7 +367,7 @@ func (a *attempt) create(ctx context.Context) (err error) {
 		return a.writeError(err)
 	}
 	if err := outlast(func() error {
-		return a.s.cfg.Registry.SaveLocator(ctx, a.up.Token, image.Secret(a.out.Locator().Reveal()))
+		return a.s.registry.SaveLocator(ctx, a.up.Token, image.Secret(a.out.Locator().Reveal()))
 	}); err != nil {
 		return err
 	}
@@ -383,9 +422,9 @@ func (a *attempt) completeRecord(ctx context.Context, complete func() (image.Ima
 		again, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
 		defer cancel()
 		// A location with the name of the object is no proof: a Glance can have written it.
-		up, _, gerr := a.s.cfg.Registry.LoadUpload(again, a.up.Token)
+		up, _, gerr := a.s.registry.LoadUpload(again, a.up.Token)
 		if gerr == nil && (up.State == registry.UploadDone || up.State == registry.UploadStaged) {
-			if m, gerr = a.s.cfg.Registry.Get(again, a.up.ImageID); gerr == nil {
+			if m, gerr = a.s.registry.Get(again, a.up.ImageID); gerr == nil {
 				return nil
 			}
 		}
@@ -398,7 +437,7 @@ func (a *attempt) completeRecord(ctx context.Context, complete func() (image.Ima
 // holder returns the id of this node if the data is in a folder that only this node has.
 func (a *attempt) holder() string {
 	if a.st.Unshared {
-		return a.s.cfg.NodeID
+		return a.s.nodeID
 	}
 	return ""
 }
@@ -439,11 +478,11 @@ func (a *attempt) abandon(parent context.Context) {
 	// A silent store has used up ctx. The image must be queued anyway.
 	record, cancel := context.WithTimeout(context.WithoutCancel(parent), cleanupTime)
 	defer cancel()
-	err := a.s.cfg.Registry.AbortUpload(record, a.up.Token, clean)
+	err := a.s.registry.AbortUpload(record, a.up.Token, clean)
 	if err == nil && !clean {
-		err = a.s.dispose(ctx, a.up)
+		err = a.s.deleter.dispose(ctx, a.up)
 	}
 	if err != nil {
-		a.s.cfg.Log.Log(ctx, registry.LogLevel(err), "the data of a failed upload could not be removed: the reaper tries again", "image", a.up.ImageID, "store", a.st.ID, "error", errors.Join(left, err))
+		a.s.log.Log(ctx, registry.LogLevel(err), "the data of a failed upload could not be removed: the reaper tries again", "image", a.up.ImageID, "store", a.st.ID, "error", errors.Join(left, err))
 	}
 }

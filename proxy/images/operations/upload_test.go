@@ -63,7 +63,7 @@ func TestUploadIsHashedAndCached(t *testing.T) {
 
 func checkManifest(t *testing.T, b *bench, m image.Image, data []byte) {
 	t.Helper()
-	d, err := b.Data(t.Context(), m)
+	d, err := b.Downloader.Data(t.Context(), m)
 	testkit.Must(t, err)
 	count := geometry.ChunkCount(d.Size)
 	seg, err := b.origin.Resolver.Segment(t.Context(), d.copies.Object.Key, 0, count)
@@ -141,7 +141,7 @@ func TestInvalidUploadsAreRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t, c.change)
 			m := b.queued(c.image)
-			_, err := b.Upload(t.Context(), Upload{Image: m, Body: bytes.NewReader([]byte(c.body)), Announced: c.announced, Store: c.store})
+			_, err := b.Uploader.Upload(t.Context(), Upload{Image: m, Body: bytes.NewReader([]byte(c.body)), Announced: c.announced, Store: c.store})
 			if image.KindOf(err) != c.want || err == nil {
 				t.Errorf("got %v", err)
 			}
@@ -222,7 +222,7 @@ func TestDeletionOfImageEndsUpload(t *testing.T) {
 	body := &slowBody{bytes.NewReader(make([]byte, 300)), make(chan struct{})}
 	errs := make(chan error, 1)
 	go func() {
-		_, err := b.Upload(t.Context(), Upload{Image: m, Body: body, Announced: -1, Interrupt: func() { close(body.stop) }})
+		_, err := b.Uploader.Upload(t.Context(), Upload{Image: m, Body: body, Announced: -1, Interrupt: func() { close(body.stop) }})
 		errs <- err
 	}()
 	for {
@@ -230,7 +230,7 @@ func TestDeletionOfImageEndsUpload(t *testing.T) {
 			break
 		}
 	}
-	testkit.Must(t, b.Delete(t.Context(), m))
+	testkit.Must(t, b.Deleter.Delete(t.Context(), m))
 	if err := <-errs; image.KindOf(err) != image.Gone {
 		t.Errorf("got %v", err)
 	}
@@ -291,7 +291,7 @@ func TestAcknowledgedUploadIsPublished(t *testing.T) {
 				defer leave()
 				b.reg.activated = func() { meanwhile(b, leave) }
 				data := backendtest.MakeData(1000)
-				m, err := b.Upload(ctx, Upload{Image: b.queued(nil), Body: bytes.NewReader(data), Announced: -1})
+				m, err := b.Uploader.Upload(ctx, Upload{Image: b.queued(nil), Body: bytes.NewReader(data), Announced: -1})
 				testkit.Must(t, err)
 				full := sha512.Sum512(data)
 				kept := b.cache.published[chunk.ContentKey("sha512", hex.EncodeToString(full[:]), 1000, "")]
@@ -315,7 +315,7 @@ func TestExpiredUploadDoesNotAffectNewerUpload(t *testing.T) {
 	b.reg.begun = make(chan string, 2)
 	b.reg.renewErr = image.Errorf(image.Unavailable, "away")
 	go func() {
-		_, err := b.Upload(t.Context(), Upload{Image: m, Body: &thenEOF{late}, Announced: -1})
+		_, err := b.Uploader.Upload(t.Context(), Upload{Image: m, Body: &thenEOF{late}, Announced: -1})
 		errs <- err
 	}()
 	token := <-b.reg.begun
@@ -348,7 +348,7 @@ func TestFinishedUploadDoesNotInterruptConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		interrupted := false
-		_, err := b.Upload(t.Context(), Upload{Image: b.queued(nil), Body: bytes.NewReader([]byte("x")), Announced: 1, Interrupt: func() { interrupted = true }})
+		_, err := b.Uploader.Upload(t.Context(), Upload{Image: b.queued(nil), Body: bytes.NewReader([]byte("x")), Announced: 1, Interrupt: func() { interrupted = true }})
 		testkit.Must(t, err)
 		synctest.Wait()
 		if interrupted {
@@ -390,7 +390,7 @@ func TestUploadSucceedsWithoutCacheBuffers(t *testing.T) {
 				if size == 0 {
 					return
 				}
-				d, err := b.Data(t.Context(), m)
+				d, err := b.Downloader.Data(t.Context(), m)
 				testkit.Must(t, err)
 				count := geometry.ChunkCount(d.Size)
 				seg, err := b.origin.Resolver.Segment(t.Context(), d.copies.Object.Key, 0, count)

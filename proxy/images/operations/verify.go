@@ -8,10 +8,9 @@ import (
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
-	"glimpse/proxy/formats/inspect"
 	"glimpse/proxy/images/hashing"
 	"glimpse/proxy/images/origin"
-	"glimpse/proxy/images/signature"
+	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
 )
 
@@ -31,7 +30,9 @@ func (v Verdict) Good() bool { return !v.Missing && !v.Changed && len(v.Bad) == 
 
 // Verify reads an image from one of its locations and compares it with its digests. These reads count as audits.
 // progress is called after each step; nil: nothing. An error means unreadable data, not wrong data.
-func (s *Service) Verify(ctx context.Context, m image.Image, l image.Location, progress func(bytes int)) (Verdict, error) {
+func (s *Copier) Verify(
+	ctx context.Context, m image.Image, l image.Location, progress func(bytes int),
+) (Verdict, error) {
 	t, err := s.resolver.ResolveUncached(ctx, m, l)
 	known := errors.Is(err, origin.ErrBadData)
 	if known { // it may have been restored since
@@ -75,12 +76,12 @@ func (f progressWriter) Write(b []byte) (int, error) {
 // verifier compares data, which is written in order, with its manifest and with the hash in its record.
 type verifier struct {
 	*hashing.Digests
-	s          *Service
+	s          *Copier
 	t          origin.Resolved
 	algo, want string // from the record; "" if there is no hash that can be computed
 }
 
-func (s *Service) newProof(m image.Image, t origin.Resolved) *verifier {
+func (s *Copier) newProof(m image.Image, t origin.Resolved) *verifier {
 	p := &verifier{s: s, t: t}
 	switch {
 	case m.HashAlgo != nil && m.HashValue != nil && hashing.NewHash(*m.HashAlgo) != nil:
@@ -88,7 +89,7 @@ func (s *Service) newProof(m image.Image, t origin.Resolved) *verifier {
 	case m.Checksum != nil && *m.Checksum != "":
 		p.algo, p.want = "md5", *m.Checksum
 	}
-	p.Digests = hashing.NewDigests(s.cfg.HashLimit, s.cfg.Geometry, s.cfg.Geometry.ChunkCount(t.Object.Size), p.algo)
+	p.Digests = hashing.NewDigests(s.hashLimit, s.geometry, s.geometry.ChunkCount(t.Object.Size), p.algo)
 	return p
 }
 
@@ -98,7 +99,7 @@ func (p *verifier) conclude(ctx context.Context) (Verdict, error) {
 	v := Verdict{Bytes: p.Size(), HashDiffers: p.algo != "" && !strings.EqualFold(p.want, p.Sum(p.algo))}
 	known := 0
 	if p.t.Hashed {
-		count := p.s.cfg.Geometry.ChunkCount(p.t.Object.Size)
+		count := p.s.geometry.ChunkCount(p.t.Object.Size)
 		for seg, got := range p.Manifest() {
 			want, err := p.s.resolver.Segment(ctx, p.t.Object.Key, seg, count)
 			if err != nil && !errors.Is(err, chunk.ErrCorrupt) { // without the manifest, the hash decides
@@ -111,7 +112,7 @@ func (p *verifier) conclude(ctx context.Context) (Verdict, error) {
 			}
 		}
 	}
-	v.Unproven = p.algo == "" && known < p.s.cfg.Geometry.ChunkCount(p.t.Object.Size)
+	v.Unproven = p.algo == "" && known < p.s.geometry.ChunkCount(p.t.Object.Size)
 	return v, nil
 }
 
@@ -131,75 +132,24 @@ func differences(got, want chunk.Segment) (known int, bad []int) {
 	return known, bad
 }
 
-// virtualSize returns the size of the disk inside, or nil if it is unknown. Only the
-// declared format counts: another one may be a header made up to claim any size.
-func virtualSize(declared string, r inspect.Result, size int64) *int64 {
-	v := r.VirtualSize
-	switch {
-	case r.Ambiguous:
-		return nil
-	case declared == "raw":
-		v = size
-	case r.Format != declared:
-		return nil
-	}
-	if v <= 0 {
-		return nil
-	}
-	return &v
-}
-
-// checkFormat compares the content with the declared disk_format, runs the safety checks of the detected format, and
-// returns the virtual size. As in Glance, only the container bare is inspected. The image has both formats.
-func (s *Service) checkFormat(m image.Image, r inspect.Result, size int64) (virtual *int64, err error) {
-	if *m.ContainerFormat != "bare" || size == 0 {
-		return nil, nil
-	}
-	if err := r.CheckFormat(*m.DiskFormat); err != nil {
-		if s.cfg.RequireFormatMatch {
-			return nil, image.Errorf(image.Unsupported, "Image content does not match disk_format: %w", err)
-		}
-		s.cfg.Log.Warn("accepted an image whose content does not match its disk_format", "image", m.ID, "error", err)
-		// An x86 kernel has the signature of a partition table, but no valid table.
-		//mutate:replace TestContentIsCheckedWhateverFormatIsDeclared r.Format == "gpt" && =>
-		if r.Format == "gpt" && (*m.DiskFormat == "aki" || *m.DiskFormat == "ari") {
-			return nil, nil
-		}
-	}
-	//mutate:replace TestContentIsCheckedWhateverFormatIsDeclared err != nil => err != nil && *m.DiskFormat != "raw"
-	if err := r.CheckSafety(s.cfg.IgnoredGPTChecks); err != nil {
-		return nil, image.Errorf(image.Unsupported, "Image failed safety checks: %w", err)
-	}
-	if found := r.Format; *m.DiskFormat == "raw" && found != "raw" && found != "gpt" {
-		s.cfg.Log.Warn("accepted an image as raw, but compute hosts may refuse it", "image", m.ID, "content", found)
-	}
-	return virtualSize(*m.DiskFormat, r, size), nil
-}
-
-// newVerifier returns the verifier of a signed image, or nil if the image is not signed.
-func (s *Service) newVerifier(ctx context.Context, u Upload) (*signature.Verifier, error) {
-	p := u.Image.Properties
-	if !signature.IsSigned(p) {
-		return nil, nil
-	}
-	if s.cfg.Certificates == nil {
-		return nil, image.Errorf(image.Invalid, "The image is signed, but this service has no source of certificates.")
-	}
-	v, err := signature.NewVerifier(ctx, p, s.cfg.Certificates, u.Token)
+// OpenVerified reads an image from its store. The body ends with an error if the data is damaged.
+func (s *Copier) OpenVerified(ctx context.Context, m image.Image) (body io.ReadCloser, size int64, err error) {
+	t, err := s.resolver.Resolve(ctx, m)
 	if err != nil {
-		return nil, image.Errorf(image.Invalid, "The signature of the image can't be verified: %w.", err)
+		return nil, 0, origin.UserError(err)
 	}
-	return v, nil
-}
-
-// checkSignature returns an error if the image's signature is wrong. verified is false if there is none.
-func (a *attempt) checkSignature() (verified bool, err error) {
-	if a.signed == nil {
-		return false, nil
-	}
-	if err := a.signed.Verify(); err != nil {
-		return false, image.Errorf(image.Invalid, "The signature of the image is wrong: %w.", err)
-	}
-	a.s.cfg.Log.Info("verified the signature of an image", "image", a.up.ImageID)
-	return true, nil
+	return pause.Pipe(ctx, func(ctx context.Context, w io.Writer) error {
+		p := s.newProof(m, t)
+		_, err := s.reader.Transfer(ctx, t, io.MultiWriter(p, w))
+		if err == nil {
+			var v Verdict
+			if v, err = p.conclude(ctx); err == nil && !v.Good() {
+				err = origin.ErrBadData
+			}
+		}
+		if err != nil {
+			return origin.UserError(err)
+		}
+		return nil
+	}), t.Object.Size, nil
 }

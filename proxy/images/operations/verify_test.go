@@ -39,7 +39,7 @@ func TestVerifyFindsWrongChunks(t *testing.T) {
 		testkit.Must(t, err)
 		b.store.Replace(object(m), c.now)
 		reported := 0
-		v, err := b.Verify(t.Context(), m, m.Locations[0], func(n int) { reported += n })
+		v, err := b.Copier.Verify(t.Context(), m, m.Locations[0], func(n int) { reported += n })
 		if err != nil || v.HashDiffers != c.want.HashDiffers || !slices.Equal(v.Bad, c.want.Bad) || v.Changed != c.want.Changed || v.Bytes != c.want.Bytes || int64(reported) != v.Bytes || v.Unproven {
 			t.Errorf("%s: %+v, %v, progress %d bytes", name, v, err, reported)
 		}
@@ -62,13 +62,13 @@ func TestVerifyWithoutManifestUsesHash(t *testing.T) {
 		m                 image.Image
 		differs, unproven bool
 	}{{right, false, false}, {wrong, true, false}, {none, false, true}} {
-		v, err := b.Verify(t.Context(), c.m, c.m.Locations[0], nil)
+		v, err := b.Copier.Verify(t.Context(), c.m, c.m.Locations[0], nil)
 		if err != nil || v.HashDiffers != c.differs || v.Unproven != c.unproven || v.Missing {
 			t.Errorf("%+v, %v", v, err)
 		}
 	}
 	testkit.Must(t, b.store.Delete(t.Context(), backends.NewLocator(gone.Locations[0].URL.Reveal())))
-	if v, err := b.Verify(t.Context(), gone, gone.Locations[0], nil); err != nil || !v.Missing || v.Good() {
+	if v, err := b.Copier.Verify(t.Context(), gone, gone.Locations[0], nil); err != nil || !v.Missing || v.Good() {
 		t.Errorf("%+v, %v", v, err)
 	}
 }
@@ -81,15 +81,15 @@ func TestCopyAddsLocationWithCorrectData(t *testing.T) {
 	data := backendtest.MakeData(1000)
 	m, err := b.upload(b.queued(nil), bytes.NewReader(data), -1)
 	testkit.Must(t, err)
-	testkit.Must(t, b.Copy(t.Context(), m, "second", nil))
+	testkit.Must(t, b.Copier.Copy(t.Context(), m, "second", nil))
 	if m, err = b.reg.Get(t.Context(), m.ID); err != nil || len(m.Locations) != 2 || m.Locations[1].Metadata["store"] != "second" || second.Len() != 1 {
 		t.Fatalf("%+v, %v, %d objects", m.Locations, err, second.Len())
 	}
-	if v, err := b.Verify(t.Context(), m, m.Locations[1], nil); err != nil || !v.Good() || v.Bytes != 1000 {
+	if v, err := b.Copier.Verify(t.Context(), m, m.Locations[1], nil); err != nil || !v.Good() || v.Bytes != 1000 {
 		t.Errorf("the copy: %+v, %v", v, err)
 	}
 	for store, want := range map[string]error{"second": ErrHasIt, "closed": nil, "nowhere": nil} {
-		if err := b.Copy(t.Context(), m, store, nil); err == nil || want != nil && !errors.Is(err, want) {
+		if err := b.Copier.Copy(t.Context(), m, store, nil); err == nil || want != nil && !errors.Is(err, want) {
 			t.Errorf("to %s: %v", store, err)
 		}
 	}
@@ -99,15 +99,15 @@ func TestCopyAddsLocationWithCorrectData(t *testing.T) {
 	bad := bytes.Clone(data)
 	bad[999] ^= 1
 	b.store.Replace(object(other), bad)
-	if err := b.Copy(t.Context(), other, "second", nil); !errors.Is(err, origin.ErrBadData) || second.Len() != 1 {
+	if err := b.Copier.Copy(t.Context(), other, "second", nil); !errors.Is(err, origin.ErrBadData) || second.Len() != 1 {
 		t.Errorf("%v, %d objects", err, second.Len())
 	}
 	// A copy of a deleted image leaves no object.
 	b.store.Replace(object(other), data)
-	testkit.Must(t, b.Delete(t.Context(), other))
+	testkit.Must(t, b.Deleter.Delete(t.Context(), other))
 	b.store.Replace(object(other), data)
 	b.origin.Resolver.Forget(other.Locations[0].ID)
-	if err := b.Copy(t.Context(), other, "second", nil); err == nil || second.Len() != 1 {
+	if err := b.Copier.Copy(t.Context(), other, "second", nil); err == nil || second.Len() != 1 {
 		t.Errorf("%v, %d objects", err, second.Len())
 	}
 }
@@ -197,7 +197,7 @@ func TestFailedCopyLeavesNoObject(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		b.stores.ByID("second").Backend = c.store(b, m, cancel)
 		before := second.Len()
-		if err := b.Copy(ctx, m, "second", nil); !c.check(err) {
+		if err := b.Copier.Copy(ctx, m, "second", nil); !c.check(err) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if n := second.Len() - before; n != c.left {
@@ -238,7 +238,7 @@ func TestInterruptedCopyKeepsOnlyUsedObject(t *testing.T) {
 			m, err := b.upload(b.queued(nil), bytes.NewReader(backendtest.MakeData(300)), -1)
 			testkit.Must(t, err)
 			c.fault(b)
-			if err := b.Copy(t.Context(), m, "second", nil); (err == nil) != c.passes {
+			if err := b.Copier.Copy(t.Context(), m, "second", nil); (err == nil) != c.passes {
 				t.Errorf("got %v", err)
 			}
 			if b.reg.fired.Load() == 0 {
@@ -282,7 +282,7 @@ func TestCopyErrorNamesTargetStore(t *testing.T) {
 	b := newBench(t, func(c *settings) { c.Stores = append(c.Stores, origin.Store{ID: "second", Type: "mem", Backend: full}) })
 	m, err := b.upload(b.queued(nil), bytes.NewReader(backendtest.MakeData(300)), -1)
 	testkit.Must(t, err)
-	err = b.Copy(t.Context(), m, "second", nil)
+	err = b.Copier.Copy(t.Context(), m, "second", nil)
 	if image.KindOf(err) != image.TooLarge || strings.Contains(err.Error(), "origin main") {
 		t.Errorf("got %v", err)
 	}

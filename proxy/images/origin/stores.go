@@ -201,3 +201,14 @@ func IsWrittenFor(imageID string, l image.Location) bool {
 func ObjectKey(url image.Secret) string {
 	return backends.KeyOfObject(image.ParseObject(url).Key)
 }
+
+// IsReplaceable reports whether this node may replace the object of a location: the store itself has written it for
+// the image, and still takes images. All else may belong to somebody else.
+func (s *Stores) IsReplaceable(m image.Image, l image.Location) bool {
+	st := s.Of(l)
+	if st == nil || st.ReadOnly || st.Backend.Caps().ReadOnly {
+		return false
+	}
+	//mutate:true proxy/services/auditing.TestForeignDataIsOnlyMarked
+	return IsWrittenFor(m.ID, l) && (st.Owns == nil || st.Owns(backends.NewLocator(l.URL.Reveal())))
+}

@@ -55,19 +55,19 @@ type Cache interface {
 
 // Config configures an Auditor.
 type Config struct {
-	Registry   Registry
-	Resolver   *origin.Resolver
-	Reader     *origin.Reader
-	Stores     *origin.Stores
-	Operations *operations.Service
-	Hashing    *hashing.Service
-	HashLimit  *hashing.Limit
-	Cache      Cache
-	Geometry   chunk.Geometry
-	Period     time.Duration // in which each location is read once
-	NodeID     string        // "": all nodes reach all data
-	ClaimTime  time.Duration // for which a location is reserved for this node; 0: 2 minutes
-	Log        *slog.Logger  // nil: no log
+	Registry  Registry
+	Resolver  *origin.Resolver
+	Reader    *origin.Reader
+	Stores    *origin.Stores
+	Copier    *operations.Copier
+	Hashing   *hashing.Service
+	HashLimit *hashing.Limit
+	Cache     Cache
+	Geometry  chunk.Geometry
+	Period    time.Duration // in which each location is read once
+	NodeID    string        // "": all nodes reach all data
+	ClaimTime time.Duration // for which a location is reserved for this node; 0: 2 minutes
+	Log       *slog.Logger  // nil: no log
 }
 
 // Auditor reads the data of images again.
@@ -263,8 +263,8 @@ func (p *pass) auditListed(ctx context.Context, d registry.LocationAudit, wanted
 	if o.result == Unreadable {
 		p.config.Log.WarnContext(ctx, "the data of an image could not be audited: the node tries again later", "image", m.ID, "location", l.ID, "store", store, "error", o.err)
 	}
-	if o.result == Repaired || o.result == Correct && p.config.Operations.NeedsRename(m, l) {
-		p.config.Operations.WarnAboutName(ctx, m.ID, store)
+	if o.result == Repaired || o.result == Correct && p.config.Copier.NeedsRename(m, l) {
+		p.config.Copier.WarnAboutName(ctx, m.ID, store)
 	}
 	//mutate:replace TestNodeWithRefusedKeyLeavesAuditsToOthers o.result == Unreadable => false
 	if errors.Is(o.err, backends.ErrUnavailable) || o.result == Unreadable && p.failsOnlyHere(ctx, m, l, o.err) {

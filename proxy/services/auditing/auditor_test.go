@@ -79,7 +79,7 @@ func TestDamagedRawDiskIsReplaced(t *testing.T) {
 		file := origintest.MakeQcow2(disk)
 		m := origintest.AddGlanceImage(t, b.reg, b.main, file, func(m *image.Image) { m.DiskFormat, m.ContainerFormat = new("qcow2"), new("bare") })
 		m = origintest.AddLocation(t, b.reg, m, "second", b.second, file)
-		m, err := b.operations.Convert(t.Context(), m, nil)
+		m, err := b.operations.Copier.Convert(t.Context(), m, nil)
 		testkit.Must(t, err)
 		b.run(0, 0)
 		b.run(2, 0)

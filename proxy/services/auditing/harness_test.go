@@ -53,7 +53,7 @@ type bench struct {
 	reg          registry.Registry
 	main, second *mem.Store
 	source       *origin.Parts
-	operations   *operations.Service
+	operations   *operations.Set
 	cache        *peers
 	log          bytes.Buffer
 }
@@ -98,7 +98,7 @@ func newBench(t *testing.T, change func(*settings)) *bench {
 	})
 	testkit.Must(t, err)
 	c.Resolver, c.Reader = b.source.Resolver, b.source.Reader
-	c.Config.Registry, c.Operations = b.reg, b.operations
+	c.Config.Registry, c.Copier = b.reg, b.operations.Copier
 	b.Auditor = New(c.Config)
 	t.Cleanup(func() {
 		testkit.Must(t, errors.Join(c.Hashing.Close(context.Background()), b.source.Close(context.Background())))
@@ -176,7 +176,7 @@ func (b *bench) reap(objects int) {
 
 func (b *bench) reapAll() {
 	b.t.Helper()
-	r := registry.Reaper{Uploads: b.reg, Deleter: b.operations, Log: slog.New(slog.DiscardHandler)}
+	r := registry.Reaper{Uploads: b.reg, Deleter: b.operations.Deleter, Log: slog.New(slog.DiscardHandler)}
 	for range 2 {
 		if _, err := r.RunOnce(b.t.Context()); err != nil {
 			b.t.Error(err)

@@ -19,7 +19,7 @@ var errNoCopy = errors.New("no correct copy of a damaged chunk was found")
 
 // repair replaces the object by a correct one, or else marks the data. It stores a lost object again beside it.
 func (e *examination) repair(ctx context.Context, wrong []int) outcome {
-	if !e.config.Operations.IsReplaceable(e.m, e.l) {
+	if !e.config.Stores.IsReplaceable(e.m, e.l) {
 		return e.reportDamage(ctx, nil)
 	}
 	// The stores belong to the original, which may have deleted the object on purpose.
@@ -45,7 +45,7 @@ func (e *examination) repair(ctx context.Context, wrong []int) outcome {
 			return e.reportFailure(ctx, err)
 		}
 	}
-	err := e.config.Operations.StoreAgain(ctx, e.m, e.l, e.t, !lost, func(ctx context.Context, w io.Writer) error { return e.writeCorrect(ctx, w, wrong) })
+	err := e.config.Copier.StoreAgain(ctx, e.m, e.l, e.t, !lost, func(ctx context.Context, w io.Writer) error { return e.writeCorrect(ctx, w, wrong) })
 	if err != nil {
 		return e.reportFailure(ctx, err)
 	}

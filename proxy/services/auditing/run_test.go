@@ -76,7 +76,7 @@ func TestDeletionEndsAudit(t *testing.T) {
 			_, err := b.reg.Update(t.Context(), m.ID, func(m *image.Image) error { return m.SetStatus(image.Deleted) })
 			testkit.Must(t, err)
 			if !staysReadable {
-				b.operations.DeleteRemoved(t.Context(), m, m.Locations)
+				b.operations.Deleter.DeleteRemoved(t.Context(), m, m.Locations)
 			}
 			if d := <-took; d > 100*time.Second+deletionInterval || b.log.Len() > 0 {
 				t.Errorf("the run took %s\n%s", d, b.log.String())

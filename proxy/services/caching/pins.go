@@ -132,7 +132,7 @@ func (s *Service) extentSize(o chunk.Object, extent int) int64 {
 // important than ever, so findPinned returns what this node knows about it.
 func (s *Service) findPinned(ctx context.Context, imageID string) (pinnedObject, bool) {
 	if m, err := s.cfg.Registry.Get(ctx, imageID); err == nil {
-		if d, err := s.cfg.Operations.Data(ctx, m); err == nil {
+		if d, err := s.cfg.Downloader.Data(ctx, m); err == nil {
 			return pinnedObject{d.Object(), time.Now()}, true
 		}
 	}

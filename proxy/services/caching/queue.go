@@ -162,7 +162,7 @@ func (s *Service) readImage(ctx context.Context, j registry.Job) error {
 	if err != nil {
 		return err
 	}
-	d, err := s.cfg.Operations.Data(ctx, m)
+	d, err := s.cfg.Downloader.Data(ctx, m)
 	if err != nil {
 		return err
 	}

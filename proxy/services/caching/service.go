@@ -43,7 +43,7 @@ type Registry interface {
 // Config configures a Service.
 type Config struct {
 	Registry   Registry
-	Operations *operations.Service
+	Downloader *operations.Downloader
 	Cache      Cache
 	Geometry   chunk.Geometry
 	NodeID     string

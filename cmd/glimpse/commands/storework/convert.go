@@ -59,7 +59,7 @@ func (c Convert) Do(ctx context.Context, w *storage.Admin, out, stderr io.Writer
 	converted, failed, kept := 0, 0, 0
 	for i, m := range list {
 		b := progress.NewBar(diskSize(m), fmt.Sprintf("image %d of %d", i+1, len(list)))
-		_, err := w.Convert(ctx, m, func(n int) { _ = b.Add(n) })
+		_, err := w.Copier.Convert(ctx, m, func(n int) { _ = b.Add(n) })
 		_ = b.Finish()
 		switch {
 		case err == nil:
@@ -71,7 +71,7 @@ func (c Convert) Do(ctx context.Context, w *storage.Admin, out, stderr io.Writer
 			return errStopped(converted, len(list))
 		case image.KindOf(err) == image.Unsupported: // because of its content, so another run can't help
 			kept++
-			w.NoteObstacle(ctx, m.ID, err)
+			w.Copier.NoteObstacle(ctx, m.ID, err)
 			fmt.Fprintf(out, "%s stays qcow2: %v\n", m.ID, err)
 		default:
 			failed++

@@ -44,7 +44,7 @@ func (c Rename) Do(ctx context.Context, w *storage.Admin, out, stderr io.Writer)
 	}
 	jobs, renamed, failed := newImageJobs(out, "renaming", 1, list), 0, 0
 	err = jobs.run(ctx, func(ctx context.Context, i int, progress func(int)) error {
-		return w.GiveName(ctx, list[i].ID, c.Store, progress)
+		return w.Copier.GiveName(ctx, list[i].ID, c.Store, progress)
 	}, func(i int, err error) error {
 		if err == nil {
 			renamed++
@@ -66,7 +66,7 @@ func (c Rename) Do(ctx context.Context, w *storage.Admin, out, stderr io.Writer)
 
 // describeName returns a line if Ironic would not get the correct data of an image.
 func describeName(ctx context.Context, w *storage.Admin, imageID, store string) string {
-	switch r, err := w.FindNameWarning(ctx, imageID, store); {
+	switch r, err := w.Copier.FindNameWarning(ctx, imageID, store); {
 	case err != nil:
 		return fmt.Sprintf("%s: the name of its data in store %s could not be checked: %v\n", imageID, store, err)
 	case r.Problem != "":
@@ -115,7 +115,7 @@ func (c Rename) selectImages(ctx context.Context, w *storage.Admin) (list []imag
 	}
 	names := make([]operations.NameReport, len(all))
 	err = parallel.RunJobs(ctx, make([]parallel.Job, len(all)), func(ctx context.Context, i int) (err error) {
-		names[i], err = w.CheckName(ctx, all[i], c.Store)
+		names[i], err = w.Copier.CheckName(ctx, all[i], c.Store)
 		return err
 	}, func(i int, err error) error {
 		if err != nil || names[i].NeedsRename() { // an error belongs to this image only

@@ -28,14 +28,14 @@ type imageCopy struct {
 }
 
 func (c Verify) verify(ctx context.Context, w *storage.Admin, p *imageCopy, progress func(int)) (err error) {
-	if p.verdict, err = w.Verify(ctx, p.image, p.location, progress); err != nil {
+	if p.verdict, err = w.Copier.Verify(ctx, p.image, p.location, progress); err != nil {
 		return err
 	}
 	if p.verdict.Missing {
 		other, err := w.Resolver.FindCopyInStore(ctx, p.image, p.location)
 		p.isReplaced = err == nil && other != 0
 	}
-	if !p.isReplaced && w.NeedsRename(p.image, p.location) {
+	if !p.isReplaced && w.Copier.NeedsRename(p.image, p.location) {
 		p.nameWarning = describeName(ctx, w, p.image.ID, c.Store)
 	}
 	return ctx.Err()

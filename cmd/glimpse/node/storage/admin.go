@@ -20,19 +20,24 @@ import (
 
 // Admin contains the database and the stores, for commands that work beside running nodes.
 type Admin struct {
-	*operations.Service
+	Uploader *operations.Uploader
+	Copier   *operations.Copier
+	Deleter  *operations.Deleter
 	Resolver *origin.Resolver
 	Reader   *origin.Reader
 	DB       *sqlstore.DB
 	owner    *Stores
 	parts    closers // a node closes its parts itself
 
-	withKept *operations.Service // also copies and removes the locations of kept images; only a command has it
+	withKept *operations.Set // also copies and removes the locations of kept images; only a command has it
 }
+
+// Stores returns the configured image stores.
+func (a *Admin) Stores() *origin.Stores { return a.owner.index }
 
 // Reap runs the reaper once. Unlike a node, a command fails if data stays in a place that no store names.
 func (a *Admin) Reap(ctx context.Context) (registry.Report, error) {
-	reaper := &registry.Reaper{Uploads: a.DB, Deleter: a, Access: a.Resolver.Reach(), Log: slog.New(slog.DiscardHandler)}
+	reaper := &registry.Reaper{Uploads: a.DB, Deleter: a.Deleter, Access: a.Resolver.Reach(), Log: slog.New(slog.DiscardHandler)}
 	report, err := a.owner.ReaperPass(reaper)(ctx)
 	return report, cmp.Or(err, reaper.FindObstacle(backends.ErrUnnamedPlace))
 }

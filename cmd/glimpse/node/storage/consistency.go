@@ -24,7 +24,7 @@ func (a *Admin) CheckConsistency(ctx context.Context, deleteUnused bool, found f
 		DeleteUnused: deleteUnused, Found: found,
 		CountUnusedCached: opsapi.AllCaches{Config: a.owner.Config, DB: a.DB}.CountUnused, Restored: restored,
 		CheckName: a.findNameProblem, IsFar: a.Resolver.IsFar,
-		Clustered: a.owner.Config.IsClustered(), MayDelete: a.Twins().MayDelete, HasNewRecord: a.hasNewRecord,
+		Clustered: a.owner.Config.IsClustered(), MayDelete: a.Deleter.Twins().MayDelete, HasNewRecord: a.hasNewRecord,
 	}
 	records, err := a.DB.CheckRecords(ctx, ReadTrace(a.owner.Config))
 	if err != nil {
@@ -51,7 +51,7 @@ func (a *Admin) hasNewRecord(ctx context.Context, l registry.ImageLocation) (boo
 }
 
 func (a *Admin) findNameProblem(ctx context.Context, imageID, store string) (consistency.NameProblem, error) {
-	r, err := a.FindNameWarning(ctx, imageID, store)
+	r, err := a.Copier.FindNameWarning(ctx, imageID, store)
 	return consistency.NameProblem{What: r.Problem, Action: r.Action, IsUnknown: r.IsUnknown}, err
 }
 

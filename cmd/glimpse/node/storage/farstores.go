@@ -30,15 +30,15 @@ type farStores struct {
 type storeTasks struct{ admin *Admin }
 
 func (t *storeTasks) DisposeHere(ctx context.Context, up registry.Upload) error {
-	return t.admin.DisposeHere(ctx, up)
+	return t.admin.Deleter.DisposeHere(ctx, up)
 }
 
 func (t *storeTasks) SweepHere(ctx context.Context, store string, idle time.Duration) (registry.Report, error) {
-	return t.admin.SweepHere(ctx, store, idle)
+	return t.admin.Deleter.SweepHere(ctx, store, idle)
 }
 
 func (t *storeTasks) OpenCopyHere(ctx context.Context, l registry.ImageLocation) (twins.Copy, error) {
-	return t.admin.Twins().OpenHere(ctx, l)
+	return t.admin.Deleter.Twins().OpenHere(ctx, l)
 }
 
 func (t *storeTasks) CheckHere(ctx context.Context, st origin.Store) (doctor.StoreReport, error) {

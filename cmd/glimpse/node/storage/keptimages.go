@@ -53,13 +53,13 @@ func (a *Admin) CopyAny(ctx context.Context, m image.Image, to string, progress 
 // CopyWith is CopyAny with further options, which a conversion ignores.
 func (a *Admin) CopyWith(ctx context.Context, m image.Image, to string, o operations.CopyOptions) error {
 	if a.CopyConverts(m, to) || m.Status != image.Active && m.Status != image.Deactivated {
-		return a.Copy(ctx, m, to, o.Progress)
+		return a.Copier.Copy(ctx, m, to, o.Progress)
 	}
-	return a.withKept.CopyImport(ctx, operations.Upload{Image: m, Store: to}, o)
+	return a.withKept.Copier.CopyImport(ctx, operations.Upload{Image: m, Store: to}, o)
 }
 
 // CopyConverts reports whether CopyAny tries to replace an image by its raw disk.
 func (a *Admin) CopyConverts(m image.Image, to string) bool {
 	isNew := len(a.Stores().In(m, to)) == 0
-	return isNew && m.DeletedAt == nil && m.Status == image.Active && a.StoresDisk(m, []string{to})
+	return isNew && m.DeletedAt == nil && m.Status == image.Active && a.Uploader.StoresDisk(m, []string{to})
 }

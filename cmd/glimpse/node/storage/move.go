@@ -75,14 +75,14 @@ func (a *Admin) BeginMove(ctx context.Context, imageID, from, to string, progres
 		if err = a.verifyNewCopy(ctx, m, l, from, progress); err == nil {
 			move.verified = l.ID
 			if old := a.Stores().In(m, from); len(old) > 0 {
-				_ = a.PrepareDownloads(ctx, m, old[0], l) // a damaged old copy must not prevent its replacement
+				_ = a.Copier.PrepareDownloads(ctx, m, old[0], l) // a damaged old copy must not prevent its replacement
 			}
 			break
 		}
 	}
 	// An earlier command may have written its copy into a container. The removal needs the proof of another copy.
 	//mutate:false cmd/glimpse/commands.TestRepeatedMoveReplacesLostCopy
-	if earlierCopies == 1 && errors.Is(err, errLostCopy) && a.withKept.DeleteFromStore(ctx, m, to) == nil {
+	if earlierCopies == 1 && errors.Is(err, errLostCopy) && a.withKept.Deleter.DeleteFromStore(ctx, m, to) == nil {
 		return a.BeginMove(ctx, imageID, from, to, progress)
 	}
 	return move, err
@@ -135,7 +135,7 @@ func (a *Admin) verifyNewCopy(
 	} else if elsewhere {
 		return a.ExplainOtherNode(ctx, m, to)
 	}
-	v, err := a.Verify(ctx, m, l, progress)
+	v, err := a.Copier.Verify(ctx, m, l, progress)
 	isCorrect := err == nil && v.Good()
 	//mutate:false TestMoveComparesCopiesWithoutHash
 	if old := a.Stores().In(m, from); isCorrect && v.Unproven && len(old) > 0 {
@@ -190,7 +190,7 @@ func (a *Admin) FinishMove(ctx context.Context, move Move) (waits bool, err erro
 	}
 	old := a.Stores().In(m, move.from)
 	for range old {
-		err := a.withKept.DeleteFromStore(registry.WithBulkDeletion(ctx), m, move.from)
+		err := a.withKept.Deleter.DeleteFromStore(registry.WithBulkDeletion(ctx), m, move.from)
 		if image.KindOf(err) == image.Forbidden { // the text for users advises to delete the image
 			return false, errNoOwnCopy
 		} else if st := a.Stores().ByID(move.from); errors.Is(err, backends.ErrInUse) && st.Traits.Clones {

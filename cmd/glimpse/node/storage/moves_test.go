@@ -51,7 +51,7 @@ func TestFileOfGlanceGoesOnTheNodeThatHasIt(t *testing.T) {
 	db, folder := openSitesDatabase(t), t.TempDir()
 	m := addOldImage(t, db, "new", folder)
 	other := openWithFolder(t, db, "n2", config.Store{"path": t.TempDir()})
-	testkit.Must(t, other.Delete(t.Context(), m))
+	testkit.Must(t, other.Deleter.Delete(t.Context(), m))
 	expectAfterReaper(t, other, m, true)
 	expectAfterReaper(t, openWithFolder(t, db, "n1", config.Store{"path": folder}), m, false)
 }
@@ -63,7 +63,7 @@ func TestDeletionWaitsForNodeWithItsStoreID(t *testing.T) {
 	row := registry.NodeRow{ID: "n2", Stores: []string{"old"}, Epoch: 1, TTL: time.Hour}
 	testkit.Must(t, db.SaveHeartbeat(t.Context(), row))
 	a := openWithFolder(t, db, "n1", config.Store{"path": folder, "shared": true})
-	testkit.Must(t, a.Delete(t.Context(), m))
+	testkit.Must(t, a.Deleter.Delete(t.Context(), m))
 	expectAfterReaper(t, a, m, true)
 	readOnly := config.Store{"path": folder, "shared": true, "read_only": true}
 	expectAfterReaper(t, openWithFolder(t, db, "n2", readOnly), m, true)
@@ -127,7 +127,7 @@ func TestCommandNamesDeletionInUnnamedPlace(t *testing.T) {
 	db := openSitesDatabase(t)
 	a := openWithFolder(t, db, "n1", config.Store{"path": t.TempDir(), "shared": true})
 	m := addOldImage(t, db, "new", t.TempDir())
-	testkit.Must(t, a.Delete(t.Context(), m))
+	testkit.Must(t, a.Deleter.Delete(t.Context(), m))
 	if _, err := a.Reap(t.Context()); err == nil || !strings.Contains(err.Error(), m.ID) {
 		t.Error(err)
 	}

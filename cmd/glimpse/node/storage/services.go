@@ -39,7 +39,7 @@ func (s *Stores) health() *origin.Health {
 
 // OpenOperations follows OpenOrigin, and completes c in the same way. Only a node has a cache, hashing in the background,
 // quotas, certificates of signed images, delayed deletion and TempDir.
-func (s *Stores) OpenOperations(c operations.Config) (*Admin, error) {
+func (s *Stores) OpenOperations(c operations.Config) (*operations.Set, *Admin, error) {
 	api := s.Config.API
 	c.Resolver, c.Reader = s.source.Load().Resolver, s.source.Load().Reader
 	c.Stores, c.NodeID, c.Geometry = s.index, s.NodeID, s.Settings.Geometry
@@ -52,11 +52,14 @@ func (s *Stores) OpenOperations(c operations.Config) (*Admin, error) {
 	if s.far != nil {
 		c.OpenRemote = s.far.OpenCopy
 	}
-	service, err := operations.New(c)
+	set, err := operations.New(c)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	a := &Admin{Service: service, Resolver: c.Resolver, Reader: c.Reader, DB: s.DB, owner: s}
+	a := &Admin{
+		Uploader: set.Uploader, Copier: set.Copier, Deleter: set.Deleter,
+		Resolver: c.Resolver, Reader: c.Reader, DB: s.DB, owner: s,
+	}
 	if s.far != nil {
 		s.far.admin = a
 	}
@@ -64,9 +67,9 @@ func (s *Stores) OpenOperations(c operations.Config) (*Admin, error) {
 		s.Background(a.answerCommands)
 	}
 	if s.DB != nil {
-		s.Background(func(ctx context.Context) { service.RunDeletionSeries(ctx, s.DB) })
+		s.Background(func(ctx context.Context) { set.Deleter.RunDeletionSeries(ctx, s.DB) })
 	}
-	return a, nil
+	return set, a, nil
 }
 
 // openForCommand opens both services without the parts of a node. leftData receives only the errors that the operations
@@ -79,14 +82,14 @@ func (s *Stores) openForCommand(leftData *slog.Logger) (*Admin, error) {
 	log := slog.New(onlyErrors{leftData.Handler()})
 	c := operations.Config{HashLimit: hashing.NewLimit(runtime.GOMAXPROCS(0)), Log: log}
 	c.Registry = sqlstore.WithKeptImages{DB: s.DB}
-	withKept, err := s.OpenOperations(c)
+	withKept, _, err := s.OpenOperations(c)
 	if err != nil {
 		return nil, err
 	}
 	c.Registry = s.DB
-	a, err := s.OpenOperations(c)
+	_, a, err := s.OpenOperations(c)
 	if err == nil {
-		a.withKept = withKept.Service
+		a.withKept = withKept
 	}
 	return a, err
 }
