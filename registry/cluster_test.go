@@ -24,6 +24,7 @@ import (
 // faultyDB is the database connection of one node. It can fail in several ways.
 type faultyDB struct {
 	*controlledDB
+	registry.Nodes
 	delay          func()      // called before and after each call
 	failHeartbeats atomic.Bool // heartbeats fail
 	failLiveNodes  atomic.Bool // the node table can't be read
@@ -59,7 +60,7 @@ func (k *faultyDB) SaveHeartbeat(ctx context.Context, n registry.NodeRow) error 
 		<-k.holdHeartbeat
 	}
 	k.heartbeats.Add(1)
-	return k.controlledDB.SaveHeartbeat(ctx, n)
+	return k.Nodes.SaveHeartbeat(ctx, n)
 }
 
 func (k *faultyDB) LiveNodes(ctx context.Context) ([]registry.NodeRow, error) {
@@ -68,7 +69,7 @@ func (k *faultyDB) LiveNodes(ctx context.Context) ([]registry.NodeRow, error) {
 	if k.failLiveNodes.Load() {
 		return nil, errUnavailable
 	}
-	return k.controlledDB.LiveNodes(ctx)
+	return k.Nodes.LiveNodes(ctx)
 }
 
 // testNode is a node of a cluster in this process.
@@ -127,7 +128,7 @@ func (c *testCluster) join(t *testing.T, prepare func(*faultyDB)) *testNode {
 	t.Helper()
 	p := &testNode{
 		row: registry.NodeRow{ID: fmt.Sprintf("n%d", len(c.nodes)), Epoch: 1, Lease: staleness},
-		db:  &faultyDB{controlledDB: &controlledDB{Registry: c.store}, delay: c.lag},
+		db:  &faultyDB{controlledDB: &controlledDB{Registry: c.store}, Nodes: c.store, delay: c.lag},
 	}
 	if prepare != nil {
 		prepare(p.db)

@@ -17,12 +17,12 @@ import (
 // keepRecords lists the methods of Registry that change nothing in the result of Images.Get for an active or
 // deactivated image. They read, write other tables, or change only deleted images, which no cache has.
 var keepRecords = strings.Fields(`
-	Get List GetWithoutTags Members Member Ping Close
+	Get List GetWithoutTags Members Member
 
 	BeginConversion CancelConversion ReplacedLocations BeginCopy BeginImport SaveLocator RenewUpload KeepComplete StagedUpload
 	MarkForDeletion ReleaseObject ReleaseForeign AddOrphan AdoptObject UploadsToClean CheckMember NoteKeptKey
 	ReserveName ClaimName NameUse LoadUpload MayHaveData UploadExists UploadNode IsReferenced
-	HadLocation PostponeAudit Twins ObjectOwners ImageSizes IsReferencedByOthers
+	HadLocation Twins ObjectOwners ImageSizes IsReferencedByOthers
 	WaitingUploads AssignUpload
 
 	Task Tasks ClaimTask RenewTask ReleaseTask DueCopies HasDueImports
@@ -30,24 +30,11 @@ var keepRecords = strings.Fields(`
 	VerifiedContent SaveContent LoadPin SavePin ReplacePin Holder MarkCorrupt ManifestSegment
 	PostponeJob FinishJob AddHashJob ClaimHashJob
 
-	InitSetting GetSetting LocationURLs LocationStores Usage ReserveStorage
-
-	Namespaces Namespace CreateNamespace UpdateNamespace DeleteNamespace ResourceTypes DeleteMetadefs
-
-	SaveHeartbeat LiveNodes RemoveNode PurgeNodes RecordStores StoreRecords StoreWorkers ForgetStore
-
-	AddEvents ClaimTarget NextEvents RemoveEvents TrimEvents
+	Usage ReserveStorage LiveNodes StoreWorkers
 
 	PendingDeletes FinishDelete RestoreImage
 
-	QueueImage QueuedImages UnqueueImages ClaimCacheJob PinImage UnpinImage PinnedImages
-	CachingNodes RequestCacheLists SaveCacheList LoadCacheList StartCaching ReportCachingNode PurgeCachingNodes
-	ContentKeys ImagesWithData UnusedImages RemoveCachedImages CacheRemovals
-
 	ClaimService RenewService FinishService PauseService ServiceState
-
-	ScheduleAudits RequestAudits DueAudits DamagedLocations ClaimAudit FinishAudit
-	UncheckedLocations CountUnchecked HoldingHosts
 
 	ImageBySHA1 HoldImage EndHold HeldImage IsHolder UnheldImages RemoveHolds ReadOrder SaveReadOrder
 `)

@@ -300,7 +300,9 @@ type Settings interface {
 	GetSetting(ctx context.Context, name string) (string, error)
 }
 
-// Registry combines all interfaces. Package sqlstore implements them.
+// Registry joins the interfaces for work on images and their data. A node wraps it, so that each write invalidates
+// cached records and a far node delegates its transactions. So each method that a running node uses to change the
+// record of an image belongs here. Package sqlstore implements it.
 type Registry interface {
 	Images
 	Tags
@@ -312,19 +314,11 @@ type Registry interface {
 	CopyJobs
 	Manifests
 	HashJobs
-	Settings
-	Metadefs
-	Locations
-	Nodes
-	ZonedStores
 	Quotas
-	Events
 	DelayedDeletes
-	ImageCaches
 	ServiceLeases
-	LocationAudits
 	Disks
-	// Ping returns an error if the database does not answer.
-	Ping(ctx context.Context) error
-	Close() error
+	// LiveNodes and StoreWorkers find the nodes that can do such work; see Nodes and ZonedStores.
+	LiveNodes(ctx context.Context) ([]NodeRow, error)
+	StoreWorkers(ctx context.Context, store string) ([]NodeRow, error)
 }

@@ -65,8 +65,8 @@ func (n *node) cacheState() (s cacheState) {
 // startCaching runs the background work of the cache API until the end of the test.
 func (n *node) startCaching() { n.startCachingWith(n.registry) }
 
-func (n *node) startCachingWith(r registry.Registry) {
-	n.runCaching(caching.Config{Registry: r, Cache: n.cache, Interval: 20 * time.Millisecond})
+func (n *node) startCachingWith(r registry.ImageCaches) {
+	n.runCaching(caching.Config{Registry: r, Images: n.registry, Cache: n.cache, Interval: 20 * time.Millisecond})
 }
 
 func (n *node) runCaching(c caching.Config) *caching.Service {
@@ -149,7 +149,7 @@ func TestQueuedImageIsListedUntilRemoved(t *testing.T) {
 // still copy its data from the others.
 func TestNewNodeCopiesDataAfterEarlierRemovals(t *testing.T) {
 	n := newNode(t, nil)
-	_, stop := n.runCachingUntil(caching.Config{Registry: n.registry, Cache: n.cache, Interval: 20 * time.Millisecond})
+	_, stop := n.runCachingUntil(caching.Config{Registry: n.registry, Images: n.registry, Cache: n.cache, Interval: 20 * time.Millisecond})
 	testkit.Must(t, n.registry.RemoveCachedImages(t.Context(), "an earlier image"))
 	testkit.WaitUntil(t, "the removal is forgotten", func() bool {
 		purged, err := n.registry.PurgeCachingNodes(t.Context(), time.Hour)
@@ -157,7 +157,7 @@ func TestNewNodeCopiesDataAfterEarlierRemovals(t *testing.T) {
 		return purged > 0
 	})
 	stop()
-	s := caching.New(caching.Config{Registry: n.registry, Cache: n.cache, NodeID: "new"})
+	s := caching.New(caching.Config{Registry: n.registry, Images: n.registry, Cache: n.cache, NodeID: "new"})
 	testkit.Must(t, s.Start(t.Context()))
 	if s.WasRemoved(chunk.Object{Key: "k", Ref: "image/1"}) {
 		t.Error("the new node refuses to copy an image that nobody has removed")
@@ -167,7 +167,7 @@ func TestNewNodeCopiesDataAfterEarlierRemovals(t *testing.T) {
 func TestReadsOfCachedImagesAreCountedAcrossRestarts(t *testing.T) {
 	n := newNode(t, nil)
 	id := n.newActiveImage(memberToken, "", backendtest.MakeData(300<<10))
-	c := caching.Config{Registry: n.registry, Cache: n.cache, Interval: 20 * time.Millisecond, StatisticsFile: filepath.Join(t.TempDir(), "statistics")}
+	c := caching.Config{Registry: n.registry, Images: n.registry, Cache: n.cache, Interval: 20 * time.Millisecond, StatisticsFile: filepath.Join(t.TempDir(), "statistics")}
 	var first cacheState
 	for i := range int64(3) {
 		s, stop := n.runCachingUntil(c)
@@ -243,12 +243,12 @@ func TestCacheRequestsAnswerLikeGlance(t *testing.T) {
 
 // removingRegistry calls remove after a node has claimed a queued image.
 type removingRegistry struct {
-	registry.Registry
+	registry.ImageCaches
 	remove func()
 }
 
 func (r removingRegistry) ClaimCacheJob(ctx context.Context, zone string, hold time.Duration) (registry.Job, bool, error) {
-	j, ok, err := r.Registry.ClaimCacheJob(ctx, zone, hold)
+	j, ok, err := r.ImageCaches.ClaimCacheJob(ctx, zone, hold)
 	if ok {
 		r.remove()
 	}
@@ -301,7 +301,7 @@ func TestQueueReadsSmallImagesAtOnceAndLeavesTheRest(t *testing.T) {
 		testkit.Must(t, n.registry.QueueImage(t.Context(), id, 0))
 	}
 	n.origin.blocked = make(chan struct{})
-	_, stop := n.runCachingUntil(caching.Config{Registry: n.registry, Cache: n.cache, Interval: 20 * time.Millisecond})
+	_, stop := n.runCachingUntil(caching.Config{Registry: n.registry, Images: n.registry, Cache: n.cache, Interval: 20 * time.Millisecond})
 	testkit.WaitUntil(t, "the reads have begun", func() bool { return n.origin.blockedReads.Load() >= atOnce })
 	if _, ok, err := n.registry.ClaimCacheJob(t.Context(), "", 0); !ok {
 		t.Errorf("no job is left for another node: %v", err)

@@ -44,7 +44,7 @@ type node struct {
 	t        *testing.T
 	addr     string
 	server   *Server
-	registry registry.Registry
+	registry *sqltest.Store
 	store    *mem.Store
 	origin   *blockableSource
 	ops      *operations.Set
@@ -152,7 +152,7 @@ func buildNode(t *testing.T, more []origin.Store, quotas quota.Config, change fu
 	cache, err := cachestore.Open(t.Context(), cachestore.Config{Geometry: smallGeometry, Memory: 64 * smallGeometry.ChunkSize, ReadAhead: 4, FetchStreams: 2, Manifests: source.Resolver, OnFetched: n.hasher.ChunkFetched})
 	testkit.Must(t, err)
 	n.origin.Source, n.cache = source.Reader, cache
-	n.newCaching(caching.Config{Registry: n.registry, Cache: cache})
+	n.newCaching(caching.Config{Registry: n.registry, Images: n.registry, Cache: cache})
 	f.Store, f.client = cache, cache.NewLevel("client", cache.NewLevel("zone", cache.NewLevel("home", n.origin)))
 	c := Config{
 		Images: n.registry, Tags: n.registry, Members: n.registry, Import: n.newImporter(), Tasks: n.registry,

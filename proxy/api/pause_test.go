@@ -8,7 +8,6 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry/image"
-	"glimpse/registry/sqlstore/sqltest"
 )
 
 // The key manager and a Glance with staged data work for the original.
@@ -21,7 +20,7 @@ func TestCopyDeletesNothingThroughOtherServices(t *testing.T) {
 			return nil
 		}
 	})
-	db := n.registry.(*sqltest.Store)
+	db := n.registry
 	testkit.Must(t, errors.Join(db.Join(t.Context(), "original"), db.Join(t.Context(), "copy")))
 	key := uuid.New().String()
 	encrypted := `, "cinder_encryption_key_id": "` + key + `", "cinder_encryption_key_deletion_policy": "on_image_deletion"`

@@ -39,7 +39,7 @@ func TestOwnedExtentsOfPinnedImageAreRetained(t *testing.T) {
 	n := newNode(t, nil)
 	cache := &retainingCache{Store: n.cache}
 	n.runCaching(caching.Config{
-		Registry: n.registry, Cache: cache, Interval: 20 * time.Millisecond,
+		Registry: n.registry, Images: n.registry, Cache: cache, Interval: 20 * time.Millisecond,
 		Owns: func(_ chunk.Object, extent int) bool { return extent != 1 },
 	})
 	id := n.newActiveImage(memberToken, "", backendtest.MakeData(300<<10)) // 3 extents
@@ -64,7 +64,7 @@ func TestPinsAreKnownRightAfterStart(t *testing.T) {
 	n := newNode(t, nil)
 	testkit.Must(t, n.registry.PinImage(t.Context(), n.newActiveImage(memberToken, "", []byte("data"))))
 	cache := &retainingCache{Store: n.cache}
-	n.runCaching(caching.Config{Registry: n.registry, Cache: cache, Interval: 1000 * time.Hour}).WaitForPins(t.Context())
+	n.runCaching(caching.Config{Registry: n.registry, Images: n.registry, Cache: cache, Interval: 1000 * time.Hour}).WaitForPins(t.Context())
 	if got := cache.retained(); len(got) != 1 {
 		t.Errorf("retained: %v", got)
 	}
@@ -75,7 +75,7 @@ func TestPinnedImagesKeepSecondCopies(t *testing.T) {
 	n := newNode(t, nil)
 	cache := &retainingCache{Store: n.cache, limit: 300 << 10}
 	service := n.runCaching(caching.Config{
-		Registry: n.registry, Cache: cache, Interval: 20 * time.Millisecond,
+		Registry: n.registry, Images: n.registry, Cache: cache, Interval: 20 * time.Millisecond,
 		Owns:      func(_ chunk.Object, extent int) bool { return extent == 3 },
 		KeepsCopy: func(_ chunk.Object, extent int) bool { return extent > 0 },
 	})
@@ -92,7 +92,7 @@ func TestPinnedImagesKeepSecondCopies(t *testing.T) {
 func TestRemovalKeepsDataOfPinnedImageWithSameContent(t *testing.T) {
 	for pinned := range 2 { // the cache knows the data under the id of only one image
 		n := newNode(t, nil)
-		service := n.newCaching(caching.Config{Registry: n.registry, Cache: n.cache})
+		service := n.newCaching(caching.Config{Registry: n.registry, Images: n.registry, Cache: n.cache})
 		data := backendtest.MakeData(300 << 10)
 		ids := []string{n.newActiveImage(memberToken, "", data), n.newActiveImage(memberToken, "", data)}
 		n.request(memberToken, "GET", "/v2/images/"+ids[0]+"/file", "")

@@ -31,7 +31,7 @@ func answers(ctx context.Context, images registry.Images, r registry.Registry, i
 func (s *site) expectAnswersOfDatabase(id string, location int64, when string) {
 	s.t.Helper()
 	ctx, cut := s.t.Context(), s.cutOff()
-	got, want := answers(ctx, s.newCache(cut), cut, id, location), answers(ctx, s.db.DB, s.db.DB, id, location)
+	got, want := answers(ctx, s.newCache(cut), cut, id, location), answers(ctx, s.db.DB.Images, s.db.DB.Registry, id, location)
 	if !reflect.DeepEqual(got, want) {
 		s.t.Errorf("%s:\ngot  %+v\nwant %+v", when, got, want)
 	}
@@ -261,12 +261,12 @@ func TestOnlySuccessfulWritesRemoveSavedRecords(t *testing.T) {
 		},
 	} {
 		s.compare()
-		cache := s.newCache(s.db.DB)
+		cache := s.newCache(s.db.DB.Images)
 		if err := write(cache.WithInvalidation(s.cutOff())); !isOutage(err) {
 			t.Fatal(err)
 		}
 		s.expect(id, true, name+" during an outage")
-		testkit.Must(t, write(cache.WithInvalidation(s.db.DB)))
+		testkit.Must(t, write(cache.WithInvalidation(s.db.DB.Registry)))
 		s.crash()
 		s.expect(id, false, name)
 	}
@@ -278,7 +278,7 @@ func TestOutageUndoesNoChangeThatWasRead(t *testing.T) {
 	for i, change := range []string{"SELECT 1", "UPDATE image_members SET deleted = 1", "UPDATE images SET visibility = 'private'", "UPDATE images SET deleted = 1"} {
 		s.compare()
 		s.exec(change)
-		answers(t.Context(), s.newCache(s.db.DB), s.WithFallback(s.db.DB, func() bool { return true }), id, location)
+		answers(t.Context(), s.newCache(s.db.DB.Images), s.WithFallback(s.db.DB.Registry, func() bool { return true }), id, location)
 		s.expect(id, i == 0, change)
 	}
 }

@@ -129,7 +129,7 @@ func (s *site) expect(id string, want bool, when string) {
 // cutOff returns a registry that reaches no server.
 func (s *site) cutOff() registry.Registry {
 	held := sqltest.Open(s.t, sqlstore.Config{URL: "mysql://127.0.0.1:1/unused", Held: true})
-	return s.WithFallback(held.DB, func() bool { return true })
+	return s.WithFallback(held.DB.Registry, func() bool { return true })
 }
 
 func (s *site) newCache(inner registry.Images) *registry.RecordCache {

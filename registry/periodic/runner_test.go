@@ -192,7 +192,7 @@ func openNodes(t *testing.T) (n1, n2 *Runner, leases *sqlstore.DB) {
 	db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: "sqlite:" + path})
 	testkit.Must(t, err)
 	t.Cleanup(func() { testkit.Must(t, db.Close()) })
-	return New(Config{Leases: db, Node: "n1"}), New(Config{Leases: db, Node: "n2"}), db
+	return New(Config{Leases: db.Services, Node: "n1"}), New(Config{Leases: db.Services, Node: "n2"}), db
 }
 
 func TestClusterServiceRunsOncePerInterval(t *testing.T) {
@@ -271,14 +271,14 @@ func (lostDatabase) FinishService(context.Context, registry.ServiceLease, regist
 func TestRunEndsBeforeAnotherNodeTakesOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n1, n2, db := openNodes(t)
-		n1.config.Leases = lostDatabase{db}
+		n1.config.Leases = lostDatabase{db.Services}
 		var ended, begun time.Time
 		var late error
 		start(t, n1, Service{Name: "s", Interval: time.Hour, OncePerCluster: true, Pass: func(ctx context.Context) (registry.Report, error) {
 			<-ctx.Done()
 			ended = time.Now()
 			time.Sleep(10 * time.Minute)
-			late = db.QueueImage(context.WithoutCancel(ctx), "image", 0)
+			late = db.Caches.QueueImage(context.WithoutCancel(ctx), "image", 0)
 			return registry.Report{}, nil
 		}})
 		time.Sleep(claimInterval)

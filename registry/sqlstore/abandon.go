@@ -16,7 +16,9 @@ import (
 
 // AbandonLocations removes locations of an image, which may be deleted. It returns Conflict if the location with the id good is
 // gone, or if an import runs: a failed import removes its copies again.
-func (db *DB) AbandonLocations(ctx context.Context, imageID, store string, lost []image.Location, good int64) error {
+func (db *Deletions) AbandonLocations(
+	ctx context.Context, imageID, store string, lost []image.Location, good int64,
+) error {
 	return db.write(ctx, "abandon locations", func(w *writer) error {
 		old, err := w.lockWithData(imageID)
 		if err != nil {
@@ -47,7 +49,7 @@ func (db *DB) AbandonLocations(ctx context.Context, imageID, store string, lost 
 }
 
 // AbandonUploads ends the uploads of a store that no image needs, without a permission to delete their data.
-func (db *DB) AbandonUploads(ctx context.Context, store string) error {
+func (db *Deletions) AbandonUploads(ctx context.Context, store string) error {
 	const op = "abandon uploads"
 	ids, err := engine.QueryStrings(ctx, db.pool, "SELECT DISTINCT image_id FROM glimpse_uploads WHERE store = ? AND state <> 'clean'", store)
 	if err != nil {
@@ -63,12 +65,12 @@ func (db *DB) AbandonUploads(ctx context.Context, store string) error {
 }
 
 // UnfoundFiles returns the deletions that wait because no node has found the file in its own folder.
-func (db *DB) UnfoundFiles(ctx context.Context) ([]registry.Upload, error) {
+func (db *Deletions) UnfoundFiles(ctx context.Context) ([]registry.Upload, error) {
 	all, err := db.queryUnfound(ctx, engine.Clause{SQL: "1 = 1"})
 	return all, db.pool.Wrap(ctx, "unfound files", err)
 }
 
-func (db *DB) queryUnfound(ctx context.Context, which engine.Clause) ([]registry.Upload, error) {
+func (db *Deletions) queryUnfound(ctx context.Context, which engine.Clause) ([]registry.Upload, error) {
 	where := engine.Conditions{
 		//mutate:replace TestPurgeEndsOnlyOldDeletionsOfUnfoundFiles u.node = ? => ? <> ''
 		{SQL: "u.node = ?", Args: []any{registry.UnknownNode}}, db.needsCleaning(registry.StoreAccess{}), which,
@@ -79,7 +81,7 @@ func (db *DB) queryUnfound(ctx context.Context, which engine.Clause) ([]registry
 
 // AbandonUnfoundFiles ends those of UnfoundFiles that have waited longer than age, and returns them. If a node returns
 // with such a file, the file stays.
-func (db *DB) AbandonUnfoundFiles(ctx context.Context, age time.Duration) ([]registry.Upload, error) {
+func (db *Deletions) AbandonUnfoundFiles(ctx context.Context, age time.Duration) ([]registry.Upload, error) {
 	const op = "abandon unfound files"
 	now, err := db.pool.Now(ctx, db.pool)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 )
 
 // CompleteUpload changes the image from saving to active and stores the results of the upload.
-func (db *DB) CompleteUpload(ctx context.Context, token string, a registry.Activation) (image.Image, error) {
+func (db *Uploads) CompleteUpload(ctx context.Context, token string, a registry.Activation) (image.Image, error) {
 	return db.completeUpload(ctx, "activate", token, image.Saving, a, func(m *image.Image) error {
 		m.SetVerifiedHash(a.VerifiedHash)
 		if err := m.SetStatus(image.Active); err != nil {
@@ -25,12 +25,12 @@ func (db *DB) CompleteUpload(ctx context.Context, token string, a registry.Activ
 }
 
 // CompleteImport stores the results of an upload for an image with the status importing.
-func (db *DB) CompleteImport(ctx context.Context, token string, a registry.Activation, fn func(*image.Image) error) (image.Image, error) {
+func (db *Uploads) CompleteImport(ctx context.Context, token string, a registry.Activation, fn func(*image.Image) error) (image.Image, error) {
 	return db.completeUpload(ctx, "complete import", token, image.Importing, a, fn)
 }
 
 // completeUpload ends a live upload to an image with the given status. fn adds the location.
-func (db *DB) completeUpload(ctx context.Context, op, token string, status image.Status, a registry.Activation, fn func(*image.Image) error) (stored image.Image, err error) {
+func (db *Uploads) completeUpload(ctx context.Context, op, token string, status image.Status, a registry.Activation, fn func(*image.Image) error) (stored image.Image, err error) {
 	if err := checkActivation(a); err != nil {
 		return stored, err
 	}
@@ -87,7 +87,7 @@ func (w *writer) addLocation(old *record, a registry.Activation, fn func(*image.
 }
 
 // CompleteCopy ends a successful copy and adds its location to the image.
-func (db *DB) CompleteCopy(ctx context.Context, token, holder string, fn func(*image.Image) error) (stored image.Image, err error) {
+func (db *Uploads) CompleteCopy(ctx context.Context, token, holder string, fn func(*image.Image) error) (stored image.Image, err error) {
 	if err := registry.CheckText("Node", holder, 255); err != nil {
 		return stored, err
 	}
@@ -111,7 +111,7 @@ func (db *DB) CompleteCopy(ctx context.Context, token, holder string, fn func(*i
 }
 
 // ReplaceLocation replaces a damaged object. The old one becomes that of an upload with a long lease, for the reaper.
-func (db *DB) ReplaceLocation(ctx context.Context, up registry.Upload, old image.Location, a registry.Activation) (stored image.Image, err error) {
+func (db *Uploads) ReplaceLocation(ctx context.Context, up registry.Upload, old image.Location, a registry.Activation) (stored image.Image, err error) {
 	if err := checkActivation(a); err != nil {
 		return stored, err
 	}
@@ -168,7 +168,7 @@ func replaceLocation(m *image.Image, old image.Location, a registry.Activation) 
 }
 
 // ReplaceData replaces all locations of an image by those of converted copies.
-func (db *DB) ReplaceData(ctx context.Context, copies []registry.ConvertedCopy) (stored image.Image, err error) {
+func (db *Uploads) ReplaceData(ctx context.Context, copies []registry.ConvertedCopy) (stored image.Image, err error) {
 	for _, c := range copies {
 		if err := checkActivation(c.Activation); err != nil {
 			return stored, err

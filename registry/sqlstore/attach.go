@@ -11,7 +11,7 @@ import (
 // AttachObject adds the location of an existing object whose data the caller has compared with the record m. version is
 // the size and the validator of that data, and holder is the node with a private file, or "". The locations in missing
 // go, without a permission to delete their objects: a store may have answered wrongly.
-func (db *DB) AttachObject(
+func (db *Uploads) AttachObject(
 	ctx context.Context, m image.Image, l image.Location, version registry.Pin, holder string, missing []image.Location,
 ) error {
 	err := db.write(ctx, "attach object", func(w *writer) error {
@@ -42,7 +42,7 @@ func (db *DB) AttachObject(
 		})
 	})
 	if err == nil {
-		_, _ = db.SavePin(ctx, version) // without it, the first read determines the version
+		_, _ = db.hashes.SavePin(ctx, version) // without it, the first read determines the version
 	}
 	return err
 }

@@ -14,10 +14,10 @@ import (
 // maxBulkBytes limits the records that one statement returns.
 const maxBulkBytes = 4 << 20
 
-type bulkReads struct{ db *DB }
+type bulkReads struct{ db *core }
 
 // BulkReads returns the reads for nodes that save records for an outage.
-func (db *DB) BulkReads() registry.BulkReads { return bulkReads{db} }
+func (db *Images) BulkReads() registry.BulkReads { return bulkReads{db.core} }
 
 // factTables adds the facts to the locations l.
 const factTables = "image_locations l LEFT JOIN glimpse_location p ON p.location_id = l.id LEFT JOIN glimpse_content c ON c.location_id = l.id" +

@@ -15,7 +15,9 @@ const lookupBatch = 1000
 
 // ImagesWithData looks the images up in the order of the indexes, so that the database reads each page
 // once. The plus signs keep SQLite from using the index of deleted, which selects almost all rows.
-func (db *DB) ImagesWithData(ctx context.Context, refs map[string][]string) (images map[string][]string, err error) {
+func (db *Caches) ImagesWithData(
+	ctx context.Context, refs map[string][]string,
+) (images map[string][]string, err error) {
 	keys := map[string][]string{} // by image
 	for key, ids := range refs {
 		for _, id := range ids {
@@ -50,7 +52,7 @@ func (db *DB) ImagesWithData(ctx context.Context, refs map[string][]string) (ima
 }
 
 // UnusedImages returns the ids of images that nobody needs.
-func (db *DB) UnusedImages(ctx context.Context, ids []string, age time.Duration) (unused []string, err error) {
+func (db *Caches) UnusedImages(ctx context.Context, ids []string, age time.Duration) (unused []string, err error) {
 	err = db.pool.RunReadTransaction(ctx, "unused images", func(tx *sql.Tx) error {
 		unused = nil
 		return forEachBatch(ids, func(batch []string) error {
@@ -77,7 +79,7 @@ func forEachBatch(all []string, fn func([]string) error) error {
 }
 
 // ImageNames returns the names of images by their ids. Images without a name are missing.
-func (db *DB) ImageNames(ctx context.Context, ids []string) (map[string]string, error) {
+func (db *Caches) ImageNames(ctx context.Context, ids []string) (map[string]string, error) {
 	names := map[string]string{}
 	err := db.pool.RunReadTransaction(ctx, "image names", func(tx *sql.Tx) error {
 		clear(names)

@@ -23,7 +23,7 @@ const (
 const counterOfNode = "REPLACE(n.node, '-', '')"
 
 // ReportCachingNode stores which removals a node has carried out.
-func (db *DB) ReportCachingNode(ctx context.Context, n registry.CachingNode) error {
+func (db *Caches) ReportCachingNode(ctx context.Context, n registry.CachingNode) error {
 	return db.write(ctx, "report caching node", func(w *writer) error {
 		w.Exec("REPLACE INTO glimpse_caching_nodes (node, api, removals, expires) VALUES (?, ?, ?, "+db.dialect.CurrentTime()+" + ?)", n.ID, n.API, n.Removals, n.TTL.Microseconds())
 		if n.AnswersCalls {
@@ -34,7 +34,7 @@ func (db *DB) ReportCachingNode(ctx context.Context, n registry.CachingNode) err
 }
 
 // CachingNodes returns the live nodes.
-func (db *DB) CachingNodes(ctx context.Context) (nodes []registry.CachingNode, requested bool, err error) {
+func (db *Caches) CachingNodes(ctx context.Context) (nodes []registry.CachingNode, requested bool, err error) {
 	defer db.pool.Observe("caching nodes")()
 	now := db.dialect.CurrentTime()
 	nodes, err = engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.CachingNode, error) {
@@ -51,7 +51,7 @@ func (db *DB) CachingNodes(ctx context.Context) (nodes []registry.CachingNode, r
 }
 
 // RequestCacheLists makes all nodes save their lists now.
-func (db *DB) RequestCacheLists(ctx context.Context, keep time.Duration) error {
+func (db *Caches) RequestCacheLists(ctx context.Context, keep time.Duration) error {
 	return db.write(ctx, "request cache lists", func(w *writer) error {
 		w.requestReports()
 		w.Exec("REPLACE INTO glimpse_cache_counters (name, value) VALUES ('lists until', "+db.dialect.CurrentTime()+" + ?)", keep.Microseconds())
@@ -60,7 +60,7 @@ func (db *DB) RequestCacheLists(ctx context.Context, keep time.Duration) error {
 }
 
 // SaveCacheList writes a row for each image of an object, as nodes of 6a90564 do.
-func (db *DB) SaveCacheList(ctx context.Context, node string, changed []registry.CachedObject) error {
+func (db *Caches) SaveCacheList(ctx context.Context, node string, changed []registry.CachedObject) error {
 	for batch := range slices.Chunk(changed, listBatch) {
 		var keys []string
 		var rows []any
@@ -90,7 +90,7 @@ func (db *DB) SaveCacheList(ctx context.Context, node string, changed []registry
 }
 
 // LoadCacheList returns the objects that a node has saved.
-func (db *DB) LoadCacheList(ctx context.Context, node string, names []string) (list []registry.CachedObject, err error) {
+func (db *Caches) LoadCacheList(ctx context.Context, node string, names []string) (list []registry.CachedObject, err error) {
 	defer db.pool.Observe("load cache list")()
 	where, args := "node = ?", []any{node}
 	if len(names) > 0 {

@@ -20,7 +20,7 @@ const (
 )
 
 // QueueImage adds an image to the queue.
-func (db *DB) QueueImage(ctx context.Context, imageID string, wait time.Duration, zones ...string) error {
+func (db *Caches) QueueImage(ctx context.Context, imageID string, wait time.Duration, zones ...string) error {
 	errs := []error{registry.CheckText("id", imageID, engine.IDLength)}
 	for _, zone := range zones {
 		errs = append(errs, registry.CheckText("zone", zone, maxZone))
@@ -76,7 +76,7 @@ func (w *writer) recordChange(before, after image.Image) {
 }
 
 // QueuedImages returns the ids in the queue.
-func (db *DB) QueuedImages(ctx context.Context) ([]string, error) {
+func (db *Caches) QueuedImages(ctx context.Context) ([]string, error) {
 	defer db.pool.Observe("queued images")()
 	ids, err := engine.QueryStrings(ctx, db.pool, "SELECT image_id FROM (SELECT image_id, added FROM "+anyZoneQueue+" UNION ALL SELECT image_id, added FROM "+zoneQueue+
 		") jobs GROUP BY image_id ORDER BY MIN(added), image_id")
@@ -85,7 +85,7 @@ func (db *DB) QueuedImages(ctx context.Context) ([]string, error) {
 
 // QueuedZones returns the zones in which the images of the queue will be read, by the ids of the images.
 // The zone "" stands for any zone.
-func (db *DB) QueuedZones(ctx context.Context) (map[string][]string, error) {
+func (db *Caches) QueuedZones(ctx context.Context) (map[string][]string, error) {
 	zones := map[string][]string{}
 	err := db.pool.RunReadTransaction(ctx, "queued zones", func(tx *sql.Tx) error {
 		clear(zones)
@@ -97,7 +97,7 @@ func (db *DB) QueuedZones(ctx context.Context) (map[string][]string, error) {
 }
 
 // UnqueueImages removes images from the queue.
-func (db *DB) UnqueueImages(ctx context.Context, imageID string) (removed int, err error) {
+func (db *Caches) UnqueueImages(ctx context.Context, imageID string) (removed int, err error) {
 	where, args := "", []any(nil)
 	if imageID != "" {
 		where, args = " WHERE image_id = ?", []any{imageID}
@@ -112,7 +112,9 @@ func (db *DB) UnqueueImages(ctx context.Context, imageID string) (removed int, e
 }
 
 // ClaimCacheJob returns the oldest job for a zone that is due. Jobs for any zone come first.
-func (db *DB) ClaimCacheJob(ctx context.Context, zone string, hold time.Duration) (j registry.Job, ok bool, err error) {
+func (db *Caches) ClaimCacheJob(
+	ctx context.Context, zone string, hold time.Duration,
+) (j registry.Job, ok bool, err error) {
 	if due, err := db.pool.IsTrue(ctx, "claim cache job", db.hasDueJob(anyZoneQueue, "")+" OR "+db.hasDueJob(zoneQueue, " AND zone = ?"), zone); !due {
 		return j, false, err
 	}

@@ -12,10 +12,10 @@ import (
 // checkQueue compares the cache queue with the wanted images, and empties it.
 func checkQueue(t *testing.T, db *DB, after string, want ...string) {
 	t.Helper()
-	if queued, err := db.QueuedImages(t.Context()); err != nil || !slices.Equal(queued, want) {
+	if queued, err := db.Caches.QueuedImages(t.Context()); err != nil || !slices.Equal(queued, want) {
 		t.Errorf("after %s: queued %v, want %v, error %v", after, queued, want, err)
 	}
-	if _, err := db.UnqueueImages(t.Context(), ""); err != nil {
+	if _, err := db.Caches.UnqueueImages(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -27,8 +27,8 @@ func TestImageIsQueuedWhenItBeginsToMatchRule(t *testing.T) {
 		}
 		return nil
 	}})
-	dbtest.Upload(t, db, "a", "k1")
-	dbtest.Upload(t, db, "b", "k2")
+	dbtest.Upload(t, db.Registry, "a", "k1")
+	dbtest.Upload(t, db.Registry, "b", "k2")
 	checkQueue(t, db, "two uploads", "a")
 
 	refused := errors.New("refused")
@@ -45,7 +45,7 @@ func TestImageIsQueuedWhenItBeginsToMatchRule(t *testing.T) {
 		{"the removal of the tag", func(m *image.Image) error { m.Tags = nil; return nil }, nil},
 		{"the deletion", func(m *image.Image) error { m.Tags, m.Status = []string{"golden"}, image.Deleted; return nil }, nil},
 	} {
-		if _, err := db.Update(t.Context(), "b", step.change); err != nil && !errors.Is(err, refused) {
+		if _, err := db.Images.Update(t.Context(), "b", step.change); err != nil && !errors.Is(err, refused) {
 			t.Fatal(err)
 		}
 		checkQueue(t, db, step.name, step.want...)

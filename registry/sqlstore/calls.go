@@ -28,7 +28,7 @@ func (w *writer) takeCall() error {
 }
 
 // CancelCall takes the call for a run that writes nothing.
-func (db *DB) CancelCall(ctx context.Context, id string) (bool, error) {
+func (db *Uploads) CancelCall(ctx context.Context, id string) (bool, error) {
 	err := db.write(registry.WithCall(ctx, registry.Call{ID: id, Run: "cancelled"}), "cancel call", func(*writer) error { return nil })
 	if errors.Is(err, errCallTaken) {
 		return false, nil
@@ -37,7 +37,7 @@ func (db *DB) CancelCall(ctx context.Context, id string) (bool, error) {
 }
 
 // BegunUpload finds the upload by its token, which follows from the id of the call.
-func (db *DB) BegunUpload(ctx context.Context, id, imageID string) (registry.Upload, error) {
+func (db *Uploads) BegunUpload(ctx context.Context, id, imageID string) (registry.Upload, error) {
 	up, _, err := db.LoadUpload(ctx, newUploadToken(id, imageID, registry.UploadRequestOf(ctx)))
 	return up, err
 }
@@ -50,14 +50,14 @@ func (w *writer) recordDisposal(may registry.Disposal) {
 }
 
 // PermittedDisposal returns the permission that a call has recorded.
-func (db *DB) PermittedDisposal(ctx context.Context, id string) (may registry.Disposal, err error) {
+func (db *Uploads) PermittedDisposal(ctx context.Context, id string) (may registry.Disposal, err error) {
 	defer db.pool.Observe("permitted disposal")()
 	err = db.pool.QueryRowContext(ctx, "SELECT disposal FROM glimpse_calls WHERE id = ?", id).Scan(&may)
 	return may, db.pool.IgnoreNoRows(ctx, "permitted disposal", err)
 }
 
 // purgeCalls removes the calls that no stalled node is expected to run any more.
-func (db *DB) purgeCalls(ctx context.Context) (purged int, err error) {
+func (db *Purger) purgeCalls(ctx context.Context) (purged int, err error) {
 	for after := ""; ; {
 		//mutate:replace registry/delegate.TestCallWritesOnce nameRest.Microseconds() => -nameRest.Microseconds()
 		ids, err := engine.QueryStrings(ctx, db.pool, "SELECT id FROM glimpse_calls WHERE id > ? AND began < "+db.dialect.CurrentTime()+" - ? ORDER BY id LIMIT ?", after, nameRest.Microseconds(), purgeBatch)

@@ -10,21 +10,22 @@ import (
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 	"glimpse/registry/sqlstore/internal/engine"
+	"glimpse/registry/sqlstore/internal/urlcipher"
 )
 
 func TestUndecryptableTextIsReturnedUnchanged(t *testing.T) {
-	u, err := newURLCipher(dbtest.Key)
+	u, err := urlcipher.New(dbtest.Key)
 	testkit.Must(t, err)
-	other, err := newURLCipher(strings.Repeat("k", 32))
+	other, err := urlcipher.New(strings.Repeat("k", 32))
 	testkit.Must(t, err)
-	foreign, err := other.encrypt("file:///of/another/key")
+	foreign, err := other.Encrypt("file:///of/another/key")
 	testkit.Must(t, err)
 	for _, text := range []string{"", "http://plain/", "x", "AAAA", strings.Repeat("A", 64), strings.Repeat("A", 43) + "=", foreign} {
-		if got := u.decrypt(text).Reveal(); got != text {
+		if got := u.Decrypt(text).Reveal(); got != text {
 			t.Errorf("%q is read as %q", text, got)
 		}
 	}
-	if _, err := u.encrypt(image.Secret(strings.Repeat("x", 60000))); image.KindOf(err) != image.Invalid {
+	if _, err := u.Encrypt(image.Secret(strings.Repeat("x", 60000))); image.KindOf(err) != image.Invalid {
 		t.Errorf("a URL that is too long after encryption: %v", err)
 	}
 	for _, k := range []string{"short", dbtest.Key + "0"} {
@@ -38,27 +39,27 @@ func TestUndecryptableTextIsReturnedUnchanged(t *testing.T) {
 func TestURLsAreStoredEncrypted(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		before := openSyncedDB(t, Config{URL: url})
-		old, err := before.Create(t.Context(), newImageAt("file:///older"))
+		old, err := before.Images.Create(t.Context(), newImageAt("file:///older"))
 		testkit.Must(t, err)
 		db := openSyncedDB(t, Config{URL: url, EncryptionKey: dbtest.Key})
 		for at, want := range map[image.Secret]bool{"file:///older": true, "file:///oldes": false} {
-			if is, err := db.IsReferenced(t.Context(), image.Location{URL: at}); err != nil || is != want {
+			if is, err := db.Deletions.IsReferenced(t.Context(), image.Location{URL: at}); err != nil || is != want {
 				t.Errorf("%s: named %v %v", at.Reveal(), is, err)
 			}
 		}
-		m, err := db.Create(t.Context(), newImageAt("file:///newer"))
+		m, err := db.Images.Create(t.Context(), newImageAt("file:///newer"))
 		testkit.Must(t, err)
 		up := newImageAt("")
 		up.Locations, up.Status = nil, image.Queued
-		if up, err = db.Create(t.Context(), up); err != nil {
+		if up, err = db.Images.Create(t.Context(), up); err != nil {
 			t.Fatal(err)
 		}
-		attempt, err := db.BeginUpload(t.Context(), up.ID, "main", "n1")
+		attempt, err := db.Uploads.BeginUpload(t.Context(), up.ID, "main", "n1")
 		testkit.Must(t, err)
-		testkit.Must(t, db.SaveLocator(t.Context(), attempt.Token, "file:///noted"))
+		testkit.Must(t, db.Uploads.SaveLocator(t.Context(), attempt.Token, "file:///noted"))
 		// A change of other fields must not change the stored URLs.
 		for _, id := range []string{old.ID, m.ID} {
-			got, err := db.Update(t.Context(), id, func(m *image.Image) error { m.MinRAM = 7; return nil })
+			got, err := db.Images.Update(t.Context(), id, func(m *image.Image) error { m.MinRAM = 7; return nil })
 			if err != nil || !strings.HasPrefix(got.Locations[0].URL.Reveal(), "file:///") {
 				t.Errorf("%v %v", got, err)
 			}
@@ -77,7 +78,7 @@ func TestURLsAreStoredEncrypted(t *testing.T) {
 			t.Errorf("%d of %q are not encrypted, want only the old one", plain, texts)
 		}
 		// A change of a location encrypts it.
-		if _, err := db.Update(t.Context(), old.ID, func(m *image.Image) error {
+		if _, err := db.Images.Update(t.Context(), old.ID, func(m *image.Image) error {
 			m.Locations[0].Metadata = map[string]string{"store": "other"}
 			return nil
 		}); err != nil {
@@ -86,7 +87,7 @@ func TestURLsAreStoredEncrypted(t *testing.T) {
 		if texts, err = engine.QueryStrings(t.Context(), db.pool, "SELECT value FROM image_locations WHERE value LIKE '%file%'"); err != nil || len(texts) > 0 {
 			t.Error(texts, err)
 		}
-		if is, err := db.IsReferenced(t.Context(), image.Location{URL: "file:///older"}); err != nil || !is {
+		if is, err := db.Deletions.IsReferenced(t.Context(), image.Location{URL: "file:///older"}); err != nil || !is {
 			t.Error(is, err)
 		}
 	})

@@ -21,10 +21,10 @@ const searchedLocations = 100
 
 // NewestLocations returns the ids and URLs of the last n active locations that were added before a time. It considers only the
 // newest locations.
-func (db *DB) NewestLocations(ctx context.Context, before time.Time, n int) ([]registry.ImageLocation, error) {
+func (db *Inventory) NewestLocations(ctx context.Context, before time.Time, n int) ([]registry.ImageLocation, error) {
 	defer db.pool.Observe("newest locations")()
 	all, err := engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (l registry.ImageLocation, err error) {
-		l.ID, l.URL = c[0].Int(), db.urlCipher.decrypt(c[1].String)
+		l.ID, l.URL = c[0].Int(), db.urlCipher.Decrypt(c[1].String)
 		return l, nil
 	}, "SELECT id, value FROM (SELECT id, value, status, created_at FROM image_locations WHERE deleted = 0 ORDER BY id DESC LIMIT ?) l"+
 		" WHERE status = 'active' AND created_at < ? ORDER BY id DESC LIMIT ?", searchedLocations, db.dialect.FormatTime(before), n)
@@ -33,4 +33,4 @@ func (db *DB) NewestLocations(ctx context.Context, before time.Time, n int) ([]r
 
 // SetApart tells the database whether other nodes of the cluster use another one. It changes only the reason why this node
 // deletes nothing: a claim would let the node delete the data of the other database's images.
-func (db *DB) SetApart(apart bool) { db.apart.Store(apart) }
+func (db *Owners) SetApart(apart bool) { db.apart.Store(apart) }

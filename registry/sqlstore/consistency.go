@@ -20,14 +20,14 @@ const usedLocations = "(l.deleted = 0 OR l.status = 'pending_delete')"
 const existingImages = "SELECT id FROM images WHERE +deleted = 0 AND id"
 
 // LocationsAfter returns one page of all locations.
-func (db *DB) LocationsAfter(ctx context.Context, after int64, n int) ([]registry.ImageLocation, error) {
+func (db *Inventory) LocationsAfter(ctx context.Context, after int64, n int) ([]registry.ImageLocation, error) {
 	defer db.pool.Observe("locations after")()
 	all, err := db.queryLocations(ctx, "l.id > ? AND "+usedLocations+" ORDER BY l.id LIMIT ?", after, n)
 	return all, db.pool.Wrap(ctx, "locations after", err)
 }
 
 // StoredCopies is LocationsAfter with the sizes and owners of the images.
-func (db *DB) StoredCopies(ctx context.Context, after int64, n int) ([]registry.StoredCopy, error) {
+func (db *Inventory) StoredCopies(ctx context.Context, after int64, n int) ([]registry.StoredCopy, error) {
 	defer db.pool.Observe("stored copies")()
 	all, err := engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.StoredCopy, error) {
 		created, err := c[9].Time()
@@ -41,7 +41,7 @@ func (db *DB) StoredCopies(ctx context.Context, after int64, n int) ([]registry.
 }
 
 // StagedCopies is StoredCopies for the data that waits for its import. The ids are those of the uploads.
-func (db *DB) StagedCopies(ctx context.Context, after int64, n int) ([]registry.StoredCopy, error) {
+func (db *Inventory) StagedCopies(ctx context.Context, after int64, n int) ([]registry.StoredCopy, error) {
 	defer db.pool.Observe("staged copies")()
 	all, err := engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (s registry.StoredCopy, err error) {
 		up := db.parseUpload(c)
@@ -54,14 +54,16 @@ func (db *DB) StagedCopies(ctx context.Context, after int64, n int) ([]registry.
 	return all, db.pool.Wrap(ctx, "staged copies", err)
 }
 
-func (db *DB) queryLocations(ctx context.Context, where string, args ...any) (all []registry.ImageLocation, err error) {
+func (db *core) queryLocations(
+	ctx context.Context, where string, args ...any,
+) (all []registry.ImageLocation, err error) {
 	return engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.ImageLocation, error) {
 		return registry.ImageLocation{ImageID: c[4].String, Location: db.parseLocation(c)}, nil
 	}, "SELECT l.id, l.value, l.meta_data, l.status, l.image_id FROM image_locations l WHERE "+where, args...)
 }
 
 // ObjectOwners returns the known facts about the objects of these images.
-func (db *DB) ObjectOwners(ctx context.Context, imageIDs []string) (o registry.ObjectOwners, err error) {
+func (db *Inventory) ObjectOwners(ctx context.Context, imageIDs []string) (o registry.ObjectOwners, err error) {
 	defer db.pool.Observe("object owners")()
 	in, args := engine.InList(imageIDs), engine.AppendStrings(nil, imageIDs)
 	// The uploads are read first. If one completes in between, its location is found.
@@ -74,7 +76,9 @@ func (db *DB) ObjectOwners(ctx context.Context, imageIDs []string) (o registry.O
 	return o, db.pool.Wrap(ctx, "object owners", err)
 }
 
-func (db *DB) queryObjectUploads(ctx context.Context, in string, args []any) (all []registry.ObjectUpload, err error) {
+func (db *Inventory) queryObjectUploads(
+	ctx context.Context, in string, args []any,
+) (all []registry.ObjectUpload, err error) {
 	return engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.ObjectUpload, error) {
 		return registry.ObjectUpload{Upload: db.parseUpload(c), Pending: c[8].Bool()}, nil
 	}, "SELECT "+uploadColumns+", u.state <> 'clean' AND (u.state <> 'done' OR i.id IS NULL OR i.deleted = 1)"+
@@ -82,7 +86,7 @@ func (db *DB) queryObjectUploads(ctx context.Context, in string, args []any) (al
 }
 
 // CountLeftovers counts the rows that PurgeLeftovers removes.
-func (db *DB) CountLeftovers(ctx context.Context, age time.Duration) (all []registry.TableCount, err error) {
+func (db *Inventory) CountLeftovers(ctx context.Context, age time.Duration) (all []registry.TableCount, err error) {
 	defer db.pool.Observe("count leftovers")()
 	now, err := db.pool.Now(ctx, db.pool)
 	if err != nil {
@@ -103,10 +107,10 @@ func (db *DB) CountLeftovers(ctx context.Context, age time.Duration) (all []regi
 
 // LocationURLs returns the newest URLs with one of the prefixes. The database can't compare encrypted ones, so all
 // are read.
-func (db *DB) LocationURLs(ctx context.Context, prefixes []string, holder string, n int) (found []image.Secret, err error) {
+func (db *Inventory) LocationURLs(ctx context.Context, prefixes []string, holder string, n int) (found []image.Secret, err error) {
 	defer db.pool.Observe("location urls")()
 	where := engine.Conditions{{SQL: "l.deleted = 0"}}
-	if db.urlCipher.block == nil {
+	if !db.urlCipher.HasKey() {
 		begins := engine.Clause{}
 		for _, p := range prefixes {
 			begins.SQL += " OR SUBSTR(l.value, 1, ?) = ?"
@@ -122,7 +126,7 @@ func (db *DB) LocationURLs(ctx context.Context, prefixes []string, holder string
 		if err != nil {
 			return nil, db.pool.Wrap(ctx, "location urls", err)
 		}
-		url := db.urlCipher.decrypt(c[0].String)
+		url := db.urlCipher.Decrypt(c[0].String)
 		if slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(url.Reveal(), p) }) {
 			found = append(found, url)
 		}
@@ -135,7 +139,7 @@ func (db *DB) LocationURLs(ctx context.Context, prefixes []string, holder string
 
 // LocationStores returns the store ids in metadata. Nearly all locations of a store have the same, so each query
 // finds the first new text, in less than half the time of DISTINCT.
-func (db *DB) LocationStores(ctx context.Context, n int) ([]string, error) {
+func (db *Inventory) LocationStores(ctx context.Context, n int) ([]string, error) {
 	defer db.pool.Observe("location stores")()
 	const text = "COALESCE(meta_data, '')"
 	query := "SELECT " + text + " FROM image_locations WHERE deleted = 0"
@@ -160,7 +164,7 @@ func (db *DB) LocationStores(ctx context.Context, n int) ([]string, error) {
 
 // StuckImages returns the ids of at most n images that have been saving for registry.StuckAge, and that no node receives. The
 // reaper knows only the uploads of Glimpse, so such an image stays if a Glance has crashed.
-func (db *DB) StuckImages(ctx context.Context, n int) ([]string, error) {
+func (db *Inventory) StuckImages(ctx context.Context, n int) ([]string, error) {
 	defer db.pool.Observe("stuck images")()
 	now, err := db.pool.Now(ctx, db.pool)
 	if err != nil {
@@ -174,7 +178,7 @@ func (db *DB) StuckImages(ctx context.Context, n int) ([]string, error) {
 }
 
 // ImageSizes returns the sizes by id. It omits images without complete data, and those without a size.
-func (db *DB) ImageSizes(ctx context.Context, imageIDs []string) (map[string]int64, error) {
+func (db *Inventory) ImageSizes(ctx context.Context, imageIDs []string) (map[string]int64, error) {
 	defer db.pool.Observe("image sizes")()
 	sizes := map[string]int64{}
 	_, err := engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (struct{}, error) {

@@ -11,7 +11,7 @@ import (
 )
 
 // CancelConversion ends the upload of converted data, so that the original upload can be completed again.
-func (db *DB) CancelConversion(ctx context.Context, original, converted string) error {
+func (db *Uploads) CancelConversion(ctx context.Context, original, converted string) error {
 	return db.withLockedUpload(ctx, "cancel conversion", converted, func(w *writer, c lockedUpload, _ *record) error {
 		a, err := w.loadUpload(original, true)
 		if err == nil && a.newest { // the answer to an earlier call was lost
@@ -37,7 +37,7 @@ func (db *DB) CancelConversion(ctx context.Context, original, converted string) 
 const isReplacedObject = "u.state = 'live' AND EXISTS (SELECT 1 FROM glimpse_kept_objects r WHERE r.token = u.token AND r.expired = 1)"
 
 // ReplacedLocations returns the former locations of an image whose objects the stores still keep.
-func (db *DB) ReplacedLocations(ctx context.Context, imageID string) ([]image.Location, error) {
+func (db *Uploads) ReplacedLocations(ctx context.Context, imageID string) ([]image.Location, error) {
 	defer db.pool.Observe("replaced locations")()
 	kept, err := db.queryUploads(ctx, db.pool, "SELECT "+uploadColumns+" FROM glimpse_uploads u WHERE u.image_id = ? AND "+isReplacedObject, imageID)
 	if err != nil || len(kept) == 0 {

@@ -18,7 +18,7 @@ var conversionTests = testGroup{
 	"the original upload can continue":       testCancelConversion,
 }
 
-func testConversion(t *testing.T, r registry.Registry) {
+func testConversion(t *testing.T, r testRegistry) {
 	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	original := beginUpload(t, r, m.ID)
 	testkit.Must(t, r.SaveLocator(t.Context(), original.Token, "file:///original"))
@@ -47,7 +47,7 @@ func testConversion(t *testing.T, r registry.Registry) {
 	}
 }
 
-func testFailedConversion(t *testing.T, r registry.Registry) {
+func testFailedConversion(t *testing.T, r testRegistry) {
 	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	original := beginUpload(t, r, m.ID)
 	up, err := r.BeginConversion(t.Context(), original)
@@ -62,7 +62,7 @@ func testFailedConversion(t *testing.T, r registry.Registry) {
 	}
 }
 
-func testCancelConversion(t *testing.T, r registry.Registry) {
+func testCancelConversion(t *testing.T, r testRegistry) {
 	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	original := beginUpload(t, r, m.ID)
 	testkit.Must(t, r.SaveLocator(t.Context(), original.Token, "file:///kept"))
@@ -92,7 +92,7 @@ func testCancelConversion(t *testing.T, r registry.Registry) {
 	checkToClean(t, r, original.Token, false)
 }
 
-func testReplaceData(t *testing.T, r registry.Registry) {
+func testReplaceData(t *testing.T, r testRegistry) {
 	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	first := beginUpload(t, r, m.ID)
 	testkit.Must(t, r.SaveLocator(t.Context(), first.Token, "file:///replaced-0"))

@@ -47,7 +47,7 @@ func toMicros(t time.Time) int64 {
 }
 
 // DueCopies returns jobs that a node may claim.
-func (db *DB) DueCopies(ctx context.Context, q registry.CopyQuery) ([]registry.CopyJob, error) {
+func (db *ImportTasks) DueCopies(ctx context.Context, q registry.CopyQuery) ([]registry.CopyJob, error) {
 	defer db.pool.Observe("due copies")()
 	jobs, err := db.queryDueCopies(ctx, q, false)
 	if err != nil || len(jobs) < dueRequests {
@@ -65,14 +65,16 @@ const copySourceColumns = "(SELECT size FROM images WHERE id = j.image_id)," +
 	" (SELECT value FROM image_locations WHERE image_id = j.image_id AND +deleted = 0" +
 	" ORDER BY value LIKE 'http%', id DESC LIMIT 1)"
 
-func (db *DB) parseDueCopy(c []engine.Cell) (registry.CopyJob, error) {
+func (db *ImportTasks) parseDueCopy(c []engine.Cell) (registry.CopyJob, error) {
 	j, err := parseCopyJob(c)
-	j.Size, j.ReadsWeb = c[12].Int(), strings.HasPrefix(db.urlCipher.decrypt(c[13].String).Reveal(), "http")
+	j.Size, j.ReadsWeb = c[12].Int(), strings.HasPrefix(db.urlCipher.Decrypt(c[13].String).Reveal(), "http")
 	return j, err
 }
 
 // queryDueCopies returns the oldest due jobs. With perProject, it returns only the oldest ones of each project.
-func (db *DB) queryDueCopies(ctx context.Context, q registry.CopyQuery, perProject bool) ([]registry.CopyJob, error) {
+func (db *ImportTasks) queryDueCopies(
+	ctx context.Context, q registry.CopyQuery, perProject bool,
+) ([]registry.CopyJob, error) {
 	now := db.dialect.CurrentTime()
 	var parts []string
 	var args []any
@@ -119,7 +121,7 @@ func (w *writer) addRuleJobs(imageID string, stores []string) {
 }
 
 // UpdateImports changes an image together with its tasks and jobs.
-func (db *DB) UpdateImports(ctx context.Context, imageID string, fn func(*registry.Imports) error) (m image.Image, changed bool, err error) {
+func (db *ImportTasks) UpdateImports(ctx context.Context, imageID string, fn func(*registry.Imports) error) (m image.Image, changed bool, err error) {
 	err = db.write(ctx, "update imports", func(w *writer) error {
 		old, err := w.lockImage(imageID)
 		if err != nil && image.KindOf(err) != image.NotFound {

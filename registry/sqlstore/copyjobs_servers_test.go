@@ -21,8 +21,8 @@ func TestImportsChangeOneAfterTheOtherOnGalera(t *testing.T) {
 func testImportsChangeOneAfterTheOther(t *testing.T, dsns []string) {
 	servers := map[string]*DB{"a": openSyncedDB(t, Config{URL: dsns[0]}), "b": openDB(t, Config{URL: dsns[1]})}
 	for range 20 {
-		m := dbtest.CreateImage(t, servers["a"], dbtest.NewQueuedImage())
-		updateImports(t, servers["a"], m.ID, func(x *registry.Imports) {
+		m := dbtest.CreateImage(t, servers["a"].Registry, dbtest.NewQueuedImage())
+		updateImports(t, servers["a"].Registry, m.ID, func(x *registry.Imports) {
 			x.Jobs = []*registry.CopyJob{{Store: "a", State: registry.CopyRequested}, {Store: "b", State: registry.CopyRequested}}
 		})
 		var reading, running sync.WaitGroup
@@ -31,7 +31,7 @@ func testImportsChangeOneAfterTheOther(t *testing.T, dsns []string) {
 			running.Go(func() {
 				meet := sync.OnceFunc(func() { reading.Done(); reading.Wait() })
 				defer meet()
-				_, _, err := db.UpdateImports(t.Context(), m.ID, func(x *registry.Imports) error {
+				_, _, err := db.ImportTasks.UpdateImports(t.Context(), m.ID, func(x *registry.Imports) error {
 					meet()
 					x.Job(store).Attempts = x.Job("a").Attempts + x.Job("b").Attempts + 1
 					return nil
@@ -42,7 +42,7 @@ func testImportsChangeOneAfterTheOther(t *testing.T, dsns []string) {
 			})
 		}
 		running.Wait()
-		_, _, err := servers["a"].UpdateImports(t.Context(), m.ID, func(x *registry.Imports) error {
+		_, _, err := servers["a"].ImportTasks.UpdateImports(t.Context(), m.ID, func(x *registry.Imports) error {
 			if a, b := x.Job("a").Attempts, x.Job("b").Attempts; a+b != 3 {
 				t.Errorf("the transactions have written %d and %d, want 1 and 2", a, b)
 			}

@@ -15,7 +15,7 @@ import (
 )
 
 var copyJobTests = testGroup{
-	"backlog hides no other project": func(t *testing.T, r registry.Registry) {
+	"backlog hides no other project": func(t *testing.T, r testRegistry) {
 		backlog, other := imageInStores("backlog", "main"), imageInStores("behind-backlog", "web")
 		other.Locations[0].URL = "https://example.org/a"
 		var stores []string
@@ -40,7 +40,7 @@ var copyJobTests = testGroup{
 			t.Errorf("from %+v to %+v", jobs[0], last)
 		}
 	},
-	"jobs keep the order of the locations": func(t *testing.T, r registry.Registry) {
+	"jobs keep the order of the locations": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		_, err := r.Update(t.Context(), m.ID, func(m *image.Image) error { m.Status = image.Active; return nil })
 		testkit.Must(t, err)
@@ -70,7 +70,7 @@ var copyJobTests = testGroup{
 			t.Errorf("the stores are %v, want %v", got, want)
 		}
 	},
-	"only due jobs are found": func(t *testing.T, r registry.Registry) {
+	"only due jobs are found": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		updateImports(t, r, m.ID, func(x *registry.Imports) {
 			old := x.Now.Add(-time.Hour)
@@ -95,7 +95,7 @@ var copyJobTests = testGroup{
 			t.Errorf("got %q, want %q", got, want)
 		}
 	},
-	"parked task is claimed when it is due": func(t *testing.T, r registry.Registry) {
+	"parked task is claimed when it is due": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := startTask(t, r, newRun(m.ID), true)
 		updateImports(t, r, m.ID, func(x *registry.Imports) { x.Task(run.ID).Lease, x.Task(run.ID).Due = "", x.Now.Add(time.Hour) })
@@ -122,8 +122,8 @@ func TestNamedNodeHasAHeadStart(t *testing.T) {
 			ImageID: "a", Store: "far", State: registry.CopyRequested, Task: "t", Project: "p", Node: "n1", Lease: "l",
 			Due: time.Now().UTC().Add(time.Second), Attempts: 1, Copied: 2, Failure: "full",
 		}
-		dbtest.CreateImage(t, db, imageInStores("a"))
-		updateImports(t, db, "a", func(x *registry.Imports) { x.Jobs = append(x.Jobs, &job) })
+		dbtest.CreateImage(t, db.Registry, imageInStores("a"))
+		updateImports(t, db.Registry, "a", func(x *registry.Imports) { x.Jobs = append(x.Jobs, &job) })
 		for _, step := range []struct {
 			wait          time.Duration
 			node, imageID string
@@ -136,12 +136,12 @@ func TestNamedNodeHasAHeadStart(t *testing.T) {
 			{time.Second, "n2", "a", true},
 		} {
 			time.Sleep(step.wait)
-			jobs, err := db.DueCopies(t.Context(), registry.CopyQuery{Node: step.node, ImageID: step.imageID, Stores: []string{"far"}})
+			jobs, err := db.ImportTasks.DueCopies(t.Context(), registry.CopyQuery{Node: step.node, ImageID: step.imageID, Stores: []string{"far"}})
 			if err != nil || slices.Contains(jobs, job) != step.isDue {
 				t.Errorf("%+v: %+v, %v", step, jobs, err)
 			}
 		}
-		if jobs, err := db.DueCopies(t.Context(), registry.CopyQuery{}); err != nil || len(jobs) > 0 {
+		if jobs, err := db.ImportTasks.DueCopies(t.Context(), registry.CopyQuery{}); err != nil || len(jobs) > 0 {
 			t.Errorf("without stores: %+v, %v", jobs, err)
 		}
 	})
@@ -155,18 +155,18 @@ func TestOnlyWaitingJobsHaveAPlace(t *testing.T) {
 			" LEFT JOIN glimpse_copy_jobs j ON j.location_id = l.id AND j.image_id = l.image_id AND j.state IN ('planned', 'requested')", want)
 	}
 	for id, stores := range [][]string{{"z", "y", "x"}, {"z", "y", "w"}} {
-		updateImports(t, db, dbtest.CreateImage(t, db, imageInStores(fmt.Sprint(id))).ID, func(x *registry.Imports) {
+		updateImports(t, db.Registry, dbtest.CreateImage(t, db.Registry, imageInStores(fmt.Sprint(id))).ID, func(x *registry.Imports) {
 			for _, store := range stores {
 				x.Jobs = append(x.Jobs, &registry.CopyJob{Store: store, State: registry.CopyPlanned})
 			}
 			x.Jobs = append(x.Jobs, &registry.CopyJob{Store: "rule", State: registry.CopyByRule})
 		})
 	}
-	updateImports(t, db, "0", func(x *registry.Imports) { x.Job("z").State = registry.CopyRequested })
+	updateImports(t, db.Registry, "0", func(x *registry.Imports) { x.Job("z").State = registry.CopyRequested })
 	checkPlaces("0/z,0/y,0/x,1/z,1/y,1/w")
 	testkit.Must(t, db.write(t.Context(), "test", func(w *writer) error { w.movePlacesToEnd("0"); return nil }))
 	checkPlaces("1/z,1/y,1/w,0/z,0/y,0/x")
-	updateImports(t, db, "1", func(x *registry.Imports) { x.RemoveJob("z"); x.Job("y").State = registry.CopyFailed })
+	updateImports(t, db.Registry, "1", func(x *registry.Imports) { x.RemoveJob("z"); x.Job("y").State = registry.CopyFailed })
 	checkPlaces("1/w,0/z,0/y,0/x")
 	dbtest.CheckRows(t, db.pool, listJobs+" WHERE image_id = '1'", "1/y/failed 1/w/planned 1/rule/rule")
 
@@ -181,7 +181,7 @@ func TestOnlyWaitingJobsHaveAPlace(t *testing.T) {
 
 func TestImportsAreStoredCompletelyOrNotAtAll(t *testing.T) {
 	db := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t)})
-	dbtest.CreateImage(t, db, imageInStores("a"))
+	dbtest.CreateImage(t, db.Registry, imageInStores("a"))
 	for _, c := range []struct {
 		id, store, failure string
 		changesRecord      bool
@@ -195,7 +195,7 @@ func TestImportsAreStoredCompletelyOrNotAtAll(t *testing.T) {
 		{id: "a", store: "changed", changesRecord: true},
 		{id: "deleted", store: "far"},
 	} {
-		_, changed, err := db.UpdateImports(t.Context(), c.id, func(x *registry.Imports) error {
+		_, changed, err := db.ImportTasks.UpdateImports(t.Context(), c.id, func(x *registry.Imports) error {
 			if (x.Image == nil) != (c.id == "deleted") || x.Image == nil && len(x.Jobs) > 0 || x.LeaseEnd.Sub(x.Now) != time.Minute {
 				t.Errorf("%s: %+v", c.id, x)
 			}
@@ -215,7 +215,7 @@ func TestImportsAreStoredCompletelyOrNotAtAll(t *testing.T) {
 func TestImportsChangeOnlyTheirRunningTasks(t *testing.T) {
 	db := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t)})
 	start := func() registry.TaskRun {
-		return startTask(t, db, newRun(dbtest.CreateImage(t, db, dbtest.NewQueuedImage()).ID), true)
+		return startTask(t, db.Registry, newRun(dbtest.CreateImage(t, db.Registry, dbtest.NewQueuedImage()).ID), true)
 	}
 	run, _ := start(), start()
 	for change, want := range map[string]int{"status = 'pending'": 1, "status = 'processing'": 1, "status = 'failure'": 0, "deleted = 1": 0} {
@@ -225,7 +225,7 @@ func TestImportsChangeOnlyTheirRunningTasks(t *testing.T) {
 	}
 	dbtest.ExecAll(t, db.pool, "UPDATE glimpse_tasks SET lease = ''")
 	var old registry.ImportTask
-	updateImports(t, db, run.ImageID, func(x *registry.Imports) {
+	updateImports(t, db.Registry, run.ImageID, func(x *registry.Imports) {
 		task := x.Task(run.ID)
 		old = *task
 		task.Node, task.Lease, task.Message = "new", "new", "new"

@@ -13,7 +13,7 @@ import (
 	"glimpse/registry/sqlstore/internal/backup"
 	"glimpse/registry/sqlstore/internal/engine"
 	"glimpse/registry/sqlstore/internal/schema"
-	"glimpse/registry/sqlstore/internal/search"
+	"glimpse/registry/sqlstore/internal/urlcipher"
 )
 
 // Config configures the connection to the database.
@@ -64,46 +64,60 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// DB is a registry in an SQL database. Several goroutines may use it at the same time.
+// DB is an open SQL database with its parts; see parts.go. Several goroutines may use it at the same time.
 type DB struct {
-	// Packages below internal provide these methods; see parts.go.
+	*core
 	engine.Server
 	schema.Admin
 	backup.Backups
-	registry.Metadefs
 
+	// Registry joins the parts through which a node changes images. A node writes only through its wrappers.
+	Registry registry.Registry
+
+	Images      *Images
+	Uploads     *Uploads
+	ImportTasks *ImportTasks
+	Deletions   *Deletions
+	Hashes      *Hashes
+	Disks       *Disks
+	Keeping     *Keeping
+	Audits      *Audits
+	Inventory   *Inventory
+	Caches      *Caches
+	Nodes       *Nodes
+	Owners      *Owners
+	Questions   *Questions
+	Settings    *Settings
+	Events      *Events
+	Purger      *Purger
+	Metadefs    registry.Metadefs
+	Services    registry.ServiceLeases
+}
+
+// core is what all parts share: the connections, and the state that transactions need. It knows no part.
+type core struct {
 	config    Config
 	pool      *engine.Pool
 	dialect   engine.Dialect // of pool
-	finder    *search.Finder
-	urlCipher urlCipher
-	diskNames *diskNames
-	holds     holdQueue
+	urlCipher urlcipher.Cipher
 	quotaRoom quotaRoom
 	scans     sharedScans
-	shares    *pause.Slots  // by image
-	asked     chan struct{} // see Asked
+	shares    *pause.Slots // by image
 
 	birth func(context.Context, engine.Querier) int64 // of pool; tests in virtual time have their own
 
 	undecryptable atomic.Pointer[registry.ImageLocation] // see UndecryptableImage
-
-	user              atomic.Pointer[user]
-	apart             atomic.Bool                        // see SetApart
-	keepRules         atomic.Pointer[registry.KeepRules] // nil: no rules; see SetKeepRules
-	walkedUpload      atomic.Int64                       // id of the last upload that walkUploads has returned
-	nextFullSchedule  atomic.Int64                       // Unix time; see ScheduleAudits
-	scheduledLocation atomic.Int64                       // id of a location up to which all have their audits; see ScheduleAudits
+	user          atomic.Pointer[user]
+	apart         atomic.Bool                        // see SetApart
+	keepRules     atomic.Pointer[registry.KeepRules] // nil: no rules; see SetKeepRules
 }
-
-var _ registry.Registry = (*DB)(nil)
 
 // Open connects to the database without changing it; see Sync. It returns Unavailable if there is no answer.
 func Open(ctx context.Context, cfg Config) (*DB, error) {
 	if err := CheckURL(cfg.URL); err != nil {
 		return nil, err
 	}
-	urls, err := newURLCipher(cfg.EncryptionKey)
+	urls, err := urlcipher.New(cfg.EncryptionKey)
 	if err != nil {
 		return nil, err
 	}
@@ -112,11 +126,16 @@ func Open(ctx context.Context, cfg Config) (*DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	db := &DB{config: cfg, pool: pool, dialect: pool.Dialect, urlCipher: urls, diskNames: newDiskNames()}
-	db.asked, db.birth = make(chan struct{}, 1), pool.Birth
-	db.scans.turn = make(chan struct{}, 1)
-	db.shares = newShares(cfg.MaxOpenConns)
-	addParts(db)
+	c := &core{config: cfg, pool: pool, dialect: pool.Dialect, urlCipher: urls, birth: pool.Birth}
+	c.scans.turn = make(chan struct{}, 1)
+	c.shares = newShares(cfg.MaxOpenConns)
+	db := &DB{core: c}
+	db.addParts()
+	db.addInternalParts()
+	db.Registry = joinedParts{
+		db.Images, db.Uploads, db.ImportTasks, db.Deletions, db.Hashes, db.Disks, db.Inventory, db.Nodes, db.Owners,
+		db.Services,
+	}
 	return db, nil
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // PendingDeletes returns images that may be deleted for good.
-func (db *DB) PendingDeletes(ctx context.Context, age time.Duration, n int) ([]string, error) {
+func (db *Deletions) PendingDeletes(ctx context.Context, age time.Duration, n int) ([]string, error) {
 	defer db.pool.Observe("pending deletes")()
 	now, err := db.pool.Now(ctx, db.pool)
 	if err != nil {
@@ -22,7 +22,7 @@ func (db *DB) PendingDeletes(ctx context.Context, age time.Duration, n int) ([]s
 }
 
 // CountPendingDeletes counts the restorable images, and those among them that were deleted longer than age ago.
-func (db *DB) CountPendingDeletes(ctx context.Context, age time.Duration) (all, due int64, err error) {
+func (db *Deletions) CountPendingDeletes(ctx context.Context, age time.Duration) (all, due int64, err error) {
 	now, err := db.pool.Now(ctx, db.pool)
 	if err == nil {
 		err = db.pool.QueryRowContext(ctx, "SELECT COUNT(*), COUNT(CASE WHEN deleted_at <= ? THEN 1 END) FROM images"+
@@ -32,7 +32,7 @@ func (db *DB) CountPendingDeletes(ctx context.Context, age time.Duration) (all, 
 }
 
 // FinishDelete ends the delay of a delete.
-func (db *DB) FinishDelete(ctx context.Context, id string, age time.Duration) (image.Image, error) {
+func (db *Deletions) FinishDelete(ctx context.Context, id string, age time.Duration) (image.Image, error) {
 	return db.changePendingDelete(ctx, "finish delete", id, func(w *writer, old *record) (image.Image, error) {
 		due := w.Value("SELECT COUNT(*) FROM images WHERE id = ? AND deleted_at <= ?", old.ID, db.dialect.FormatTime(w.Time.Add(-age))).Bool()
 		//mutate:false TestConformance/sqlite/delayed_deletes
@@ -87,7 +87,7 @@ func (w *writer) formerState(deleted image.Image) (status image.Status, isHidden
 }
 
 // RestoreImage makes an image active or deactivated again.
-func (db *DB) RestoreImage(ctx context.Context, id string) (image.Image, error) {
+func (db *Deletions) RestoreImage(ctx context.Context, id string) (image.Image, error) {
 	return db.changePendingDelete(ctx, "restore", id, func(w *writer, old *record) (image.Image, error) {
 		if len(old.Locations) == 0 {
 			return image.Image{}, image.Errorf(image.Conflict, "Image %s has no data any more.", id)
@@ -111,7 +111,7 @@ func (db *DB) RestoreImage(ctx context.Context, id string) (image.Image, error) 
 }
 
 // changePendingDelete calls fn with a locked image that is pending_delete, and its locations that still have data.
-func (db *DB) changePendingDelete(ctx context.Context, op, id string, fn func(*writer, *record) (image.Image, error)) (changed image.Image, err error) {
+func (db *Deletions) changePendingDelete(ctx context.Context, op, id string, fn func(*writer, *record) (image.Image, error)) (changed image.Image, err error) {
 	err = db.write(ctx, op, func(w *writer) error {
 		stored, status, _, _ := w.lockAnyImage(id)
 		//mutate:false TestConformance/sqlite/delayed_deletes
@@ -134,11 +134,11 @@ func (db *DB) changePendingDelete(ctx context.Context, op, id string, fn func(*w
 }
 
 // pendingLocations returns the locations that wait for their deletion.
-func (db *DB) pendingLocations(ctx context.Context, q engine.Querier, id string) ([]image.Location, error) {
+func (db *core) pendingLocations(ctx context.Context, q engine.Querier, id string) ([]image.Location, error) {
 	return engine.QueryRows(ctx, q, func(c []engine.Cell) (image.Location, error) { return db.parseLocation(c), nil },
 		"SELECT id, value, meta_data, status FROM image_locations WHERE image_id = ? AND status = 'pending_delete' ORDER BY id", id)
 }
 
-func (db *DB) parseLocation(c []engine.Cell) image.Location {
-	return image.Location{ID: c[0].Int(), URL: db.urlCipher.decrypt(c[1].String), Metadata: decodeMetadata(c[2].String), Status: c[3].String}
+func (db *core) parseLocation(c []engine.Cell) image.Location {
+	return image.Location{ID: c[0].Int(), URL: db.urlCipher.Decrypt(c[1].String), Metadata: decodeMetadata(c[2].String), Status: c[3].String}
 }

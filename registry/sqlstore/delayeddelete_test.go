@@ -13,7 +13,7 @@ import (
 )
 
 var delayedDeleteTests = testGroup{
-	"a restored image is complete": func(t *testing.T, r registry.Registry) {
+	"a restored image is complete": func(t *testing.T, r testRegistry) {
 		before := deleteLater(t, r)
 		_, err := r.Get(t.Context(), before.ID)
 		checkKind(t, err, image.NotFound)
@@ -27,7 +27,7 @@ var delayedDeleteTests = testGroup{
 			t.Error(err)
 		}
 	},
-	"a restored image has its former status": func(t *testing.T, r registry.Registry) {
+	"a restored image has its former status": func(t *testing.T, r testRegistry) {
 		id := deleteLater(t, r).ID
 		_, err := r.RestoreImage(t.Context(), id)
 		testkit.Must(t, err)
@@ -43,7 +43,7 @@ var delayedDeleteTests = testGroup{
 			}
 		}
 	},
-	"an image is finally deleted once": func(t *testing.T, r registry.Registry) {
+	"an image is finally deleted once": func(t *testing.T, r testRegistry) {
 		m := deleteLater(t, r)
 		if ids, err := r.PendingDeletes(t.Context(), time.Hour, 10); err != nil || slices.Contains(ids, m.ID) {
 			t.Errorf("deleted a moment ago, and due after an hour: %v %v", ids, err)
@@ -65,7 +65,7 @@ var delayedDeleteTests = testGroup{
 		_, err = r.RestoreImage(t.Context(), m.ID)
 		checkKind(t, err, image.NotFound)
 	},
-	"only images in this status can change": func(t *testing.T, r registry.Registry) {
+	"only images in this status can change": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		for _, id := range []string{m.ID, "unknown"} {
 			_, err := r.FinishDelete(t.Context(), id, 0)

@@ -76,7 +76,7 @@ func (n *diskNames) isLoaded() bool {
 }
 
 // ImageBySHA1 returns the id of the image whose id has this SHA-1.
-func (db *DB) ImageBySHA1(ctx context.Context, sum [sha1.Size]byte) (id string, err error) {
+func (db *Disks) ImageBySHA1(ctx context.Context, sum [sha1.Size]byte) (id string, err error) {
 	defer db.pool.Observe("image by sha1")()
 	if err := db.loadDiskNames(ctx); err != nil {
 		return "", db.pool.Wrap(ctx, "image by sha1", err)
@@ -102,7 +102,7 @@ func (db *DB) ImageBySHA1(ctx context.Context, sum [sha1.Size]byte) (id string, 
 
 // loadDiskNames reads all ids once. Other callers wait. It continues when its client has left, because the next one
 // needs them too.
-func (db *DB) loadDiskNames(ctx context.Context) error {
+func (db *Disks) loadDiskNames(ctx context.Context) error {
 	n := db.diskNames
 	if n.isLoaded() {
 		return nil
@@ -135,7 +135,7 @@ func (db *DB) loadDiskNames(ctx context.Context) error {
 }
 
 // ReadOrder returns the blocks that a boot reads.
-func (db *DB) ReadOrder(ctx context.Context, imageID string) ([]uint32, error) {
+func (db *Disks) ReadOrder(ctx context.Context, imageID string) ([]uint32, error) {
 	defer db.pool.Observe("read order")()
 	blocks, err := loadReadOrder(ctx, db.pool, imageID)
 	return registry.StoredReadOrder(blocks), db.pool.Wrap(ctx, "read order", err)
@@ -151,7 +151,7 @@ func loadReadOrder(ctx context.Context, q engine.Querier, imageID string) (block
 }
 
 // SaveReadOrder merges the order of a boot with the stored one. Most boots change nothing.
-func (db *DB) SaveReadOrder(ctx context.Context, imageID string, blocks []uint32) error {
+func (db *Disks) SaveReadOrder(ctx context.Context, imageID string, blocks []uint32) error {
 	blocks = blocks[:min(len(blocks), registry.MaxReadOrder)]
 	old, err := loadReadOrder(ctx, db.pool, imageID)
 	merged := registry.MergeReadOrder(old, blocks)

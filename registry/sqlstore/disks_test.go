@@ -13,7 +13,7 @@ import (
 )
 
 var diskTests = testGroup{
-	"a new image is found by its SHA-1 at once": func(t *testing.T, r registry.Registry) {
+	"a new image is found by its SHA-1 at once": func(t *testing.T, r testRegistry) {
 		before := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		m := dbtest.NewQueuedImage()
 		for _, exists := range []bool{false, true} { // the unknown name must not be remembered as such
@@ -32,7 +32,7 @@ var diskTests = testGroup{
 			t.Errorf("older image: %q, %v", id, err)
 		}
 	},
-	"data of a deleted image stays while a host holds it": func(t *testing.T, r registry.Registry) {
+	"data of a deleted image stays while a host holds it": func(t *testing.T, r testRegistry) {
 		m, token := useImage(t, r)
 		url := m.Locations[0].URL
 		before, err := r.Usage(t.Context(), "p")
@@ -87,7 +87,7 @@ var diskTests = testGroup{
 		checkKind(t, err, image.NotFound)
 		checkKind(t, r.HoldImage(t.Context(), m.ID, "a", true), image.NotFound)
 	},
-	"a hold outlasts the delay of a deletion": func(t *testing.T, r registry.Registry) {
+	"a hold outlasts the delay of a deletion": func(t *testing.T, r testRegistry) {
 		m, _ := useImage(t, r)
 		updateImage(t, r, m.ID, func(m *image.Image) { m.Status = image.PendingDelete })
 		if held, err := r.HeldImage(t.Context(), m.ID); err != nil || len(held.Locations) != 1 {
@@ -104,7 +104,7 @@ var diskTests = testGroup{
 			t.Errorf("nobody deletes the data: %+v, %v", left, err)
 		}
 	},
-	"a hold changes nothing for an image that exists": func(t *testing.T, r registry.Registry) {
+	"a hold changes nothing for an image that exists": func(t *testing.T, r testRegistry) {
 		m, _ := useImage(t, r)
 		testkit.Must(t, r.EndHold(t.Context(), m.ID, "a"))
 		if left, err := r.RemoveHolds(t.Context(), m.ID); err != nil || len(left.Locations) > 0 {
@@ -132,7 +132,7 @@ var diskTests = testGroup{
 		}
 	},
 	// The result of a hold during a deletion is either an error or data that stays.
-	"a hold during the deletion fails or keeps the data": func(t *testing.T, r registry.Registry) {
+	"a hold during the deletion fails or keeps the data": func(t *testing.T, r testRegistry) {
 		for range 10 {
 			m := activate(t, r, beginProjectUpload(t, r, "p"), 5)
 			var held error
@@ -148,7 +148,7 @@ var diskTests = testGroup{
 			}
 		}
 	},
-	"the read order is replaced only by a report that the next one confirms": func(t *testing.T, r registry.Registry) {
+	"the read order is replaced only by a report that the next one confirms": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		check := func(report, want []uint32) {
 			t.Helper()

@@ -29,7 +29,7 @@ const (
 )
 
 // ReapUpload ends an expired upload and decides about its object. An upload without a locator has written no data.
-func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Disposal, err error) {
+func (db *Deletions) ReapUpload(ctx context.Context, token string) (may registry.Disposal, err error) {
 	scan, err := db.scanForUpload(ctx, token)
 	if err != nil {
 		return registry.KeepObject, err
@@ -37,7 +37,7 @@ func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Dispos
 	var refusal error
 	err = db.withLockedUpload(ctx, "reap upload", token, func(w *writer, a lockedUpload, old *record) error {
 		may, w.scan = registry.KeepObject, scan
-		if refusal = w.checkDeleter(); !registry.MayEndUploads(refusal) {
+		if refusal = w.owners().checkDeleter(); !registry.MayEndUploads(refusal) {
 			return refusal
 		}
 		if a.State == registry.UploadDone && a.imageDeleted && a.LeaseUntil.UnixMicro() != dueLease { // the walk has found the upload
@@ -170,7 +170,7 @@ func (a lockedUpload) hasGlanceName() bool {
 // wasRemoved reports whether an image certainly no longer needs the object of an upload. That is usually its own image,
 // whose rows have an index.
 func (w *writer) wasRemoved(up registry.Upload) (bool, error) {
-	isObject := func(text string) bool { return w.db.urlCipher.decrypt(text) == up.Locator }
+	isObject := func(text string) bool { return w.db.urlCipher.Decrypt(text) == up.Locator }
 	among := func(rows engine.Clause) (bool, error) {
 		where := engine.Conditions{rows, w.db.mayHaveKey(image.ParseObject(up.Locator).Key)}.Join()
 		query := "SELECT l.value FROM image_locations l WHERE NOT " + usedLocations + " AND " + where.SQL
@@ -248,7 +248,7 @@ func (w *writer) isLongAbsent(k keptObject) bool {
 
 // notWaiting returns an SQL condition on the upload u and its image i. The condition omits an upload while its object must be
 // kept.
-func (db *DB) notWaiting() string {
+func (db *Deletions) notWaiting() string {
 	before := func(age time.Duration) string {
 		return fmt.Sprintf("%s - %d", db.dialect.CurrentTime(), age.Microseconds())
 	}
@@ -257,7 +257,7 @@ func (db *DB) notWaiting() string {
 }
 
 // KeepComplete records that the object of an expired upload is complete.
-func (db *DB) KeepComplete(ctx context.Context, token string) error {
+func (db *Deletions) KeepComplete(ctx context.Context, token string) error {
 	_, err := db.runStatement(ctx, "keep complete", "UPDATE glimpse_kept_objects SET complete_since = "+db.dialect.CurrentTime()+" WHERE token = ? AND complete_since = 0", token)
 	return err
 }

@@ -3,14 +3,20 @@
 // adds tables with the prefix glimpse_. They have no foreign keys to Glance's tables, so
 // Glance can purge its rows. RemoveSchema removes them.
 //
-// This package has the records that share transactions and one lock order: images, uploads, jobs and deletions. The other parts
-// are below internal, and parts.go connects them:
+// DB consists of parts, such as Images, Uploads, Deletions, Caches and Nodes; parts.go lists them. A user takes only
+// the parts that it needs. The parts share core, which has the connections and the queries that several parts need.
+// Each change runs in a writer, so all parts follow one lock order. DB.Registry joins the parts that change images:
+// a node wraps it, to invalidate cached records and to delegate transactions.
+//
+// Further parts are packages below internal, and internalparts.go connects them:
 //
 //	engine    connections, transactions, and the differences between MySQL and SQLite
 //	schema    migrations and indexes
 //	backup    backups and restores
 //	search    the ids of a page of an image list
 //	metadefs  metadata definitions
+//	leases    the node that runs a periodic service
+//	urlcipher the encryption of URLs
 //
 // A write locks the row of the image, reads the record, calls the caller's function, and
 // writes only the differences. A record is read with one statement, so its parts always fit

@@ -39,7 +39,7 @@ func (w *writer) addEvents(events []registry.Event) {
 }
 
 // AddEvents adds events to the queues of all targets.
-func (db *DB) AddEvents(ctx context.Context, events []registry.Event) error {
+func (db *Events) AddEvents(ctx context.Context, events []registry.Event) error {
 	return db.write(ctx, "add events", func(w *writer) error {
 		w.addEvents(events)
 		return nil
@@ -47,7 +47,7 @@ func (db *DB) AddEvents(ctx context.Context, events []registry.Event) error {
 }
 
 // ClaimTarget makes a node the only one that delivers to the target.
-func (db *DB) ClaimTarget(ctx context.Context, target, node string, hold time.Duration) (ok bool, err error) {
+func (db *Events) ClaimTarget(ctx context.Context, target, node string, hold time.Duration) (ok bool, err error) {
 	isTaken := "EXISTS (SELECT 1 FROM glimpse_event_target WHERE target = ? AND node <> ? AND claimed_until >= " + db.dialect.CurrentTime() + ")"
 	if taken, err := db.pool.IsTrue(ctx, "claim event target", isTaken, target, node); taken || err != nil {
 		return false, err
@@ -62,7 +62,7 @@ func (db *DB) ClaimTarget(ctx context.Context, target, node string, hold time.Du
 }
 
 // NextEvents returns the oldest events for the target.
-func (db *DB) NextEvents(
+func (db *Events) NextEvents(
 	ctx context.Context, target string, n, maxBytes int, except ...string,
 ) (all []registry.Event, err error) {
 	defer db.pool.Observe("next events")()
@@ -87,7 +87,7 @@ func (db *DB) NextEvents(
 }
 
 // RemoveEvents removes delivered events.
-func (db *DB) RemoveEvents(ctx context.Context, target string, events []registry.Event) error {
+func (db *Events) RemoveEvents(ctx context.Context, target string, events []registry.Event) error {
 	if len(events) == 0 {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (db *DB) RemoveEvents(ctx context.Context, target string, events []registry
 }
 
 // TrimEvents drops the oldest events if the queue is too long.
-func (db *DB) TrimEvents(ctx context.Context, target string, most int64) (queued, dropped int64, err error) {
+func (db *Events) TrimEvents(ctx context.Context, target string, most int64) (queued, dropped int64, err error) {
 	defer db.pool.Observe("trim events")()
 	if err := db.pool.QueryRowContext(ctx, "SELECT COUNT(*) FROM glimpse_events WHERE target = ?", target).Scan(&queued); err != nil || queued <= most {
 		return queued, 0, db.pool.Wrap(ctx, "trim events", err)

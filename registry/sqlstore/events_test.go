@@ -15,7 +15,7 @@ import (
 )
 
 var eventTests = testGroup{
-	"queues": func(t *testing.T, r registry.Registry) {
+	"queues": func(t *testing.T, r testRegistry) {
 		at := time.Now().UTC().Truncate(time.Microsecond)
 		for i := range 10 {
 			testkit.Must(t, r.AddEvents(t.Context(), []registry.Event{{ID: fmt.Sprint(i), Type: "image.update", Priority: "INFO", Subject: "s", Time: at, Payload: []byte(`{"ä": 1}`)}}))
@@ -41,7 +41,7 @@ var eventTests = testGroup{
 			t.Errorf("a second trim: %d and %d, %v", queued, dropped, err)
 		}
 	},
-	"claims": func(t *testing.T, r registry.Registry) {
+	"claims": func(t *testing.T, r testRegistry) {
 		target := uuid.New().String()[:8]
 		for i, c := range []struct {
 			node string
@@ -64,7 +64,7 @@ var eventTests = testGroup{
 	},
 }
 
-func nextEvents(t *testing.T, r registry.Registry, target string, n, bytes int) (ids []string, events []registry.Event) {
+func nextEvents(t *testing.T, r testRegistry, target string, n, bytes int) (ids []string, events []registry.Event) {
 	t.Helper()
 	events, err := r.NextEvents(t.Context(), target, n, bytes)
 	testkit.Must(t, err)
@@ -101,22 +101,22 @@ func (recorder) MemberChanged(change string, m image.Member) []registry.Event {
 
 func TestEventsAreStoredWithTheirChanges(t *testing.T) {
 	db := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t), Events: recorder{}, EventTargets: []string{"t"}})
-	m := dbtest.Upload(t, db, "i", "key")
+	m := dbtest.Upload(t, db.Registry, "i", "key")
 	failure := errors.New("refused")
-	if _, err := db.Update(t.Context(), m.ID, func(m *image.Image) error { m.Status = image.Deactivated; return failure }); !errors.Is(err, failure) {
+	if _, err := db.Images.Update(t.Context(), m.ID, func(m *image.Image) error { m.Status = image.Deactivated; return failure }); !errors.Is(err, failure) {
 		t.Fatal(err)
 	}
-	if _, err := db.AddMember(t.Context(), m.ID, "p", 10); err != nil {
+	if _, err := db.Images.AddMember(t.Context(), m.ID, "p", 10); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := db.SetMemberStatus(t.Context(), m.ID, "p", image.MemberAccepted); err != nil {
+	if _, err := db.Images.SetMemberStatus(t.Context(), m.ID, "p", image.MemberAccepted); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Must(t, db.RemoveMember(t.Context(), m.ID, "p"))
-	if _, err := db.Update(t.Context(), m.ID, func(m *image.Image) error { m.Status = image.Deleted; return nil }); err != nil {
+	testkit.Must(t, db.Images.RemoveMember(t.Context(), m.ID, "p"))
+	if _, err := db.Images.Update(t.Context(), m.ID, func(m *image.Image) error { m.Status = image.Deleted; return nil }); err != nil {
 		t.Fatal(err)
 	}
-	events, err := db.NextEvents(t.Context(), "t", 100, 1000)
+	events, err := db.Events.NextEvents(t.Context(), "t", 100, 1000)
 	testkit.Must(t, err)
 	var got []string
 	for _, e := range events {

@@ -12,7 +12,7 @@ import (
 )
 
 var lapseTests = testGroup{
-	"the upload of a failed node can be cleaned up": func(t *testing.T, r registry.Registry) {
+	"the upload of a failed node can be cleaned up": func(t *testing.T, r testRegistry) {
 		up := beginExpiredUpload(t, r, "file:///dead")
 		reap(t, r, up.Token, true)
 		checkStatus(t, r, up.ImageID, image.Queued)
@@ -22,7 +22,7 @@ var lapseTests = testGroup{
 		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, true))
 		checkToClean(t, r, up.Token, false)
 	},
-	"an expired upload can't be completed": func(t *testing.T, r registry.Registry) {
+	"an expired upload can't be completed": func(t *testing.T, r testRegistry) {
 		up := beginExpiredUpload(t, r, "file:///toolate")
 		_, err := r.CompleteUpload(t.Context(), up.Token, activation("file:///toolate"))
 		checkKind(t, err, image.Gone)
@@ -30,7 +30,7 @@ var lapseTests = testGroup{
 			t.Errorf("got %#v", got)
 		}
 	},
-	"an expired copy can't be completed": func(t *testing.T, r registry.Registry) {
+	"an expired copy can't be completed": func(t *testing.T, r testRegistry) {
 		m := activeImage(t, r, "file:///first")
 		up, err := r.BeginCopy(t.Context(), m.ID, "other", "n1")
 		testkit.Must(t, err)
@@ -42,12 +42,12 @@ var lapseTests = testGroup{
 			t.Errorf("got %#v", got)
 		}
 	},
-	"an expired lease can be renewed before the cleanup": func(t *testing.T, r registry.Registry) {
+	"an expired lease can be renewed before the cleanup": func(t *testing.T, r testRegistry) {
 		up := beginExpiredUpload(t, r, "file:///renewed")
 		testkit.Must(t, r.RenewUpload(t.Context(), up.Token))
 		waitForExpiry(t, r, up.Token)
 	},
-	"an expired upload does not affect a newer one": func(t *testing.T, r registry.Registry) {
+	"an expired upload does not affect a newer one": func(t *testing.T, r testRegistry) {
 		one := beginExpiredUpload(t, r, "file:///o1")
 		_, err := r.ReapUpload(t.Context(), one.Token)
 		testkit.Must(t, err)
@@ -61,7 +61,7 @@ var lapseTests = testGroup{
 		checkStatus(t, r, one.ImageID, image.Saving)
 		testkit.Must(t, r.AbortUpload(t.Context(), two.Token, true))
 	},
-	"expired uploads are listed in order, up to the limit": func(t *testing.T, r registry.Registry) {
+	"expired uploads are listed in order, up to the limit": func(t *testing.T, r testRegistry) {
 		for {
 			all, err := r.UploadsToClean(t.Context(), 1000, registry.StoreAccess{})
 			testkit.Must(t, err)
@@ -91,7 +91,7 @@ var lapseTests = testGroup{
 	},
 	// Any node can end an upload to the local folder of another node. Only that node can delete
 	// its data.
-	"only the node with the folder cleans up expired uploads": func(t *testing.T, r registry.Registry) {
+	"only the node with the folder cleans up expired uploads": func(t *testing.T, r testRegistry) {
 		up := beginExpiredUpload(t, r, "file:///elsewhere") // by node n1, to the store main
 		n2 := registry.StoreAccess{Node: "n2", LocalStores: []string{"b", "main"}}
 		checkListed(t, r, up.Token, n2, true)

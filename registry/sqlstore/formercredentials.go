@@ -15,7 +15,7 @@ func (w *writer) keepCredentials() {
 }
 
 // KeepsCredentials reports whether new locations contain credentials, unless the configuration says otherwise.
-func (db *DB) KeepsCredentials(ctx context.Context) (bool, error) {
+func (db *Settings) KeepsCredentials(ctx context.Context) (bool, error) {
 	value, err := db.GetSetting(ctx, credentialsSetting)
 	return value == "true", err
 }

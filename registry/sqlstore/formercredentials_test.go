@@ -17,7 +17,7 @@ func TestDatabaseOfSecondReleaseKeepsCredentials(t *testing.T) {
 		}{{15, true, true}, {17, true, false}, {15, false, false}} {
 			dbtest.ResetSchema(t, db.pool, c.version)
 			if c.used {
-				_, err := db.InitSetting(t.Context(), "secret", "s")
+				_, err := db.Settings.InitSetting(t.Context(), "secret", "s")
 				testkit.Must(t, err)
 			}
 			restored := openDB(t, Config{URL: dbtest.Engines["sqlite"](t)})
@@ -28,7 +28,7 @@ func TestDatabaseOfSecondReleaseKeepsCredentials(t *testing.T) {
 			testkit.Must(t, err)
 			testkit.Must(t, db.Sync(t.Context()))
 			for name, db := range map[string]*DB{"upgraded": db, "restored": restored} {
-				if got, err := db.KeepsCredentials(t.Context()); got != c.want || err != nil {
+				if got, err := db.Settings.KeepsCredentials(t.Context()); got != c.want || err != nil {
 					t.Errorf("%+v, %s: %v, %v", c, name, got, err)
 				}
 			}

@@ -29,13 +29,13 @@ func TestConformanceOnGalera(t *testing.T) {
 // The far node and its delegate use different servers.
 func TestFarNodeConformsOnGalera(t *testing.T) {
 	galera := testenv.Galera(t)
-	testConformance(t, func(t *testing.T, lease time.Duration) registry.Registry {
+	testConformance(t, func(t *testing.T, lease time.Duration) testRegistry {
 		dsns := galera.Database(t)
 		near := openSyncedDB(t, Config{URL: dsns[0], UploadLease: lease, EventTargets: dbtest.EventTargets})
 		far := openSyncedDB(t, Config{URL: dsns[1], UploadLease: lease, EventTargets: dbtest.EventTargets})
 		var c delegatetest.Cluster
-		c.Start(t, "near", near, 0).Wrap(near)
-		return c.Start(t, "far", far, delegatetest.Far).Wrap(far)
+		c.Start(t, "near", near.Uploads, 0).Wrap(near.Registry)
+		return withOtherParts(c.Start(t, "far", far.Uploads, delegatetest.Far).Wrap(far.Registry), far)
 	})
 }
 
@@ -44,10 +44,10 @@ func TestConformanceOnSeveralPrimaries(t *testing.T) {
 }
 
 func testConformanceOnServers(t *testing.T, newDatabase func(testing.TB) []string) {
-	testConformance(t, func(t *testing.T, lease time.Duration) registry.Registry {
+	testConformance(t, func(t *testing.T, lease time.Duration) testRegistry {
 		db := openSyncedDB(t, Config{URL: startRotatingProxy(t, newDatabase(t)), UploadLease: lease, EventTargets: dbtest.EventTargets})
 		db.pool.SetMaxIdleConns(-1) // a new connection for each operation
-		return db
+		return withOtherParts(db.Registry, db)
 	})
 }
 
@@ -97,13 +97,13 @@ func proxyConnection(c net.Conn, to string) {
 func TestGaleraWithoutQuorumIsNamed(t *testing.T) {
 	cluster := testenv.Galera(t)
 	db := openSyncedDB(t, Config{URL: cluster.Database(t)[0]})
-	m := dbtest.CreateImage(t, db, dbtest.NewQueuedImage())
+	m := dbtest.CreateImage(t, db.Registry, dbtest.NewQueuedImage())
 	resume := func() { cluster.Resume(1); cluster.Resume(2) }
 	defer resume()
 	cluster.Pause(1)
 	cluster.Pause(2)
 	testkit.WaitUntil(t, "an idle node misses the quorum", db.LacksQuorum)
-	get := func() error { _, err := db.Get(t.Context(), m.ID); return err }
+	get := func() error { _, err := db.Images.Get(t.Context(), m.ID); return err }
 	if err := get(); !errors.Is(err, engine.ErrNoQuorum) {
 		t.Errorf("a read: %v", err)
 	}

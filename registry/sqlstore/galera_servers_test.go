@@ -22,18 +22,18 @@ func TestFormerLeaseCannotCommitOnGalera(t *testing.T) {
 
 func testFormerLeaseCannotCommit(t *testing.T, dsns []string) {
 	one, two := openSyncedDB(t, Config{URL: dsns[0]}), openDB(t, Config{URL: dsns[1]})
-	if _, err := one.Create(t.Context(), image.Image{ID: "i", Status: image.Queued, Visibility: image.Private}); err != nil {
+	if _, err := one.Images.Create(t.Context(), image.Image{ID: "i", Status: image.Queued, Visibility: image.Private}); err != nil {
 		t.Fatal(err)
 	}
 	claim := func(db *DB) registry.ServiceLease {
-		l, ok, err := db.ClaimService(t.Context(), "s", "n", time.Microsecond, true)
+		l, ok, err := db.Services.ClaimService(t.Context(), "s", "n", time.Microsecond, true)
 		if err != nil || !ok {
 			t.Errorf("no lease: %v", err)
 		}
 		return l
 	}
 	calls := 0
-	_, err := one.Update(registry.WithServiceLease(t.Context(), claim(one)), "i", func(m *image.Image) error {
+	_, err := one.Images.Update(registry.WithServiceLease(t.Context(), claim(one)), "i", func(m *image.Image) error {
 		if calls++; calls == 1 {
 			claim(two)
 		}
@@ -43,7 +43,7 @@ func testFormerLeaseCannotCommit(t *testing.T, dsns []string) {
 	if !errors.Is(err, registry.ErrLeaseLost) || calls != 1 {
 		t.Errorf("after %d calls: %v", calls, err)
 	}
-	if m, err := two.Get(t.Context(), "i"); err != nil || len(m.Tags) > 0 {
+	if m, err := two.Images.Get(t.Context(), "i"); err != nil || len(m.Tags) > 0 {
 		t.Errorf("the former node has changed the image: %+v %v", m.Tags, err)
 	}
 }
@@ -52,11 +52,11 @@ func testFormerLeaseCannotCommit(t *testing.T, dsns []string) {
 func TestCancelledCallCannotCommitOnGalera(t *testing.T) {
 	dsns := testenv.Galera(t).Database(t)
 	near, far := openSyncedDB(t, Config{URL: dsns[0]}), openDB(t, Config{URL: dsns[1]})
-	if _, err := near.Create(t.Context(), image.Image{ID: "i", Status: image.Queued, Visibility: image.Private}); err != nil {
+	if _, err := near.Images.Create(t.Context(), image.Image{ID: "i", Status: image.Queued, Visibility: image.Private}); err != nil {
 		t.Fatal(err)
 	}
-	_, err := near.Update(registry.WithCall(t.Context(), registry.Call{ID: "call", Run: "run"}), "i", func(m *image.Image) error {
-		if cancelled, err := far.CancelCall(t.Context(), "call"); !cancelled {
+	_, err := near.Images.Update(registry.WithCall(t.Context(), registry.Call{ID: "call", Run: "run"}), "i", func(m *image.Image) error {
+		if cancelled, err := far.Uploads.CancelCall(t.Context(), "call"); !cancelled {
 			t.Errorf("the call is not cancelled: %v", err)
 		}
 		m.Tags = []string{"late"}
@@ -65,7 +65,7 @@ func TestCancelledCallCannotCommitOnGalera(t *testing.T) {
 	if !errors.Is(err, errCallTaken) {
 		t.Errorf("the call ends with %v", err)
 	}
-	if m, err := far.Get(t.Context(), "i"); err != nil || len(m.Tags) > 0 {
+	if m, err := far.Images.Get(t.Context(), "i"); err != nil || len(m.Tags) > 0 {
 		t.Errorf("the cancelled call has changed the image: %+v %v", m.Tags, err)
 	}
 }
@@ -93,17 +93,17 @@ func testHoldOnOtherServerKeepsData(t *testing.T, dsns []string) {
 	calls := 0
 	one := openDB(t, Config{URL: dsns[0], Events: deletionHook{fn: func() {
 		if calls++; calls == 1 {
-			if err := two.HoldImage(t.Context(), "i", "a", false); err != nil {
+			if err := two.Disks.HoldImage(t.Context(), "i", "a", false); err != nil {
 				t.Error(err)
 			}
 		}
 	}}})
 	format := "raw"
 	m := image.Image{ID: "i", Status: image.Active, Visibility: image.Private, DiskFormat: &format, ContainerFormat: &format, Locations: []image.Location{{URL: "file:///i"}}}
-	if _, err := one.Create(t.Context(), m); err != nil {
+	if _, err := one.Images.Create(t.Context(), m); err != nil {
 		t.Fatal(err)
 	}
-	gone, err := one.Update(t.Context(), "i", func(m *image.Image) error { return m.SetStatus(image.Deleted) })
+	gone, err := one.Images.Update(t.Context(), "i", func(m *image.Image) error { return m.SetStatus(image.Deleted) })
 	if err != nil || len(gone.Locations) > 0 || calls != 2 {
 		t.Errorf("the caller would delete the data of %+v, %v, after %d attempts", gone, err, calls)
 	}
@@ -122,22 +122,22 @@ func testHoldDuringRemovalKeepsData(t *testing.T, dsns []string) {
 		id, isDeleted := fmt.Sprint(i), i%2 == 1
 		if isDeleted {
 			holdAndDelete(t, one, id)
-		} else if _, err := one.Create(t.Context(), image.Image{
+		} else if _, err := one.Images.Create(t.Context(), image.Image{
 			ID: id, Status: image.Active, Visibility: image.Private, DiskFormat: &format, ContainerFormat: &format, Locations: []image.Location{{URL: "file:///i"}},
 		}); err != nil {
 			t.Fatal(err)
 		}
 		var held error
 		var wg sync.WaitGroup
-		wg.Go(func() { held = one.HoldImage(t.Context(), id, "b", isDeleted) })
+		wg.Go(func() { held = one.Disks.HoldImage(t.Context(), id, "b", isDeleted) })
 		var gone image.Image
 		var err error
 		if isDeleted {
-			if err = two.EndHold(t.Context(), id, "a"); err == nil {
-				gone, err = two.RemoveHolds(t.Context(), id)
+			if err = two.Disks.EndHold(t.Context(), id, "a"); err == nil {
+				gone, err = two.Disks.RemoveHolds(t.Context(), id)
 			}
 		} else {
-			gone, err = two.Update(t.Context(), id, func(m *image.Image) error { return m.SetStatus(image.Deleted) })
+			gone, err = two.Images.Update(t.Context(), id, func(m *image.Image) error { return m.SetStatus(image.Deleted) })
 		}
 		wg.Wait()
 		if err != nil || (held == nil) != (len(gone.Locations) == 0) {

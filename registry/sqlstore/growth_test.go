@@ -21,7 +21,7 @@ func TestForEachImageContinuesAfterDeletedImages(t *testing.T) {
 		want, err := engine.QueryStrings(t.Context(), db.pool, "SELECT id FROM images WHERE deleted = 0 ORDER BY id")
 		testkit.Must(t, err)
 		var got []string
-		testkit.Must(t, db.ForEachImage(t.Context(), func(m image.Image) (err error) {
+		testkit.Must(t, db.Images.ForEachImage(t.Context(), func(m image.Image) (err error) {
 			if got = append(got, m.ID); len(got)%walkPage.Limit == 0 {
 				_, err = db.pool.Exec("UPDATE images SET deleted = 1 WHERE id = ?", m.ID)
 			}
@@ -45,7 +45,7 @@ func TestSQLiteFindsExistingImagesByID(t *testing.T) {
 
 func TestSQLiteFindsTasksByImage(t *testing.T) {
 	db := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t)})
-	where := db.filterTasks(registry.TaskQuery{ImageID: "i", Owner: "p"}).Join()
+	where := db.ImportTasks.filterTasks(registry.TaskQuery{ImageID: "i", Owner: "p"}).Join()
 	step := func(c []engine.Cell) (string, error) { return c[3].String, nil }
 	query := "EXPLAIN QUERY PLAN SELECT " + taskColumns + taskTables + " WHERE " + where.SQL
 	plan, err := engine.QueryRows(t.Context(), db.pool, step, query, where.Args...)

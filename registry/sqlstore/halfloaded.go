@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"glimpse/registry"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // A dump arrives table by table, in any order, perhaps while nodes run. An empty table then says "nobody needs this object",
@@ -60,14 +61,14 @@ func (w *writer) lacksRows(a lockedUpload) bool {
 
 // seemsLoaded returns false if a table may be empty only because a dump is being loaded. The purger then removes no rows that
 // belong to this table. An empty table is complete only if all images are deleted.
-func (db *DB) seemsLoaded(ctx context.Context, table string) (loaded bool, err error) {
+func (db *core) seemsLoaded(ctx context.Context, table string) (loaded bool, err error) {
 	err = db.pool.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM "+table+") OR EXISTS (SELECT 1 FROM images)"+
 		//mutate:replace TestEmptyTableIsCompleteOnlyIfAllImagesAreDeleted OR status = 'pending_delete' =>
 		" AND NOT EXISTS (SELECT 1 FROM images WHERE deleted = 0 OR status = 'pending_delete')").Scan(&loaded)
 	return loaded, err
 }
 
-func (w *writer) lacksHolds() bool {
+func areHoldsMissing(w *engine.Tx) bool {
 	return w.Value("SELECT " + lacksHolds).Bool()
 }
 
@@ -77,17 +78,17 @@ func (w *writer) lacksSettings() bool {
 }
 
 // markHolds records once that hosts hold images in this database.
-func (w *writer) markHolds() {
+func (db *core) markHolds(w *engine.Tx) {
 	if w.Row("SELECT 1 FROM glimpse_setting WHERE name = ?", holdsSetting) == nil {
-		w.Exec(w.db.dialect.InsertIgnore()+" glimpse_setting (name, value) VALUES (?, '')", holdsSetting)
-		w.Exec(w.db.dialect.InsertIgnore()+" glimpse_holds (image_id, host, expires) VALUES (?, '', ?)", holdsMark, int64(1)<<62)
+		w.Exec(db.dialect.InsertIgnore()+" glimpse_setting (name, value) VALUES (?, '')", holdsSetting)
+		w.Exec(db.dialect.InsertIgnore()+" glimpse_holds (image_id, host, expires) VALUES (?, '', ?)", holdsMark, int64(1)<<62)
 	}
 }
 
 // acceptHolds accepts that the holds are lost, if they are missing.
-func (w *writer) acceptHolds() {
+func acceptHolds(w *engine.Tx) {
 	//mutate:true TestMissingRowsAreNoticed
-	if w.lacksHolds() {
+	if areHoldsMissing(w) {
 		w.Exec("DELETE FROM glimpse_setting WHERE name = ?", holdsSetting)
 	}
 }

@@ -18,25 +18,25 @@ func askWriter(t *testing.T, db *DB, statements string, check func(*writer) bool
 	if statements != "" {
 		tx.Exec(statements)
 	}
-	answer := check(&writer{Tx: tx, db: db})
+	answer := check(&writer{Tx: tx, db: db.core})
 	testkit.Must(t, tx.Err())
 	return answer
 }
 
 func TestMissingRowsAreNoticed(t *testing.T) {
 	db := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t)})
-	testkit.Must(t, db.Join(t.Context(), "n1"))
-	dbtest.Upload(t, db, "a", "key")
-	dbtest.Upload(t, db, "other", "key")
-	testkit.Must(t, db.HoldImage(t.Context(), "a", "host", false))
+	testkit.Must(t, db.Owners.Join(t.Context(), "n1"))
+	dbtest.Upload(t, db.Registry, "a", "key")
+	dbtest.Upload(t, db.Registry, "other", "key")
+	testkit.Must(t, db.Disks.HoldImage(t.Context(), "a", "host", false))
 	dbtest.ExecAll(t, db.pool, "UPDATE images SET checksum = 'c'", "INSERT INTO glimpse_kept_objects (token) VALUES ('other')")
 	upload := func(state registry.UploadState, lease int64, a lockedUpload) func(*writer) bool {
 		a.Token, a.ImageID, a.State, a.LeaseUntil = "t", "a", state, time.UnixMicro(lease)
 		return func(w *writer) bool { return w.lacksRows(a) }
 	}
 	halfLoaded := func(w *writer) bool { return w.Value("SELECT " + isHalfLoaded).Bool() }
-	marked := func(w *writer) bool { w.markHolds(); return w.lacksHolds() }
-	accepted := func(w *writer) bool { w.acceptHolds(); return w.Value("SELECT " + hasHoldsSetting).Bool() }
+	marked := func(w *writer) bool { w.db.markHolds(w.Tx); return areHoldsMissing(w.Tx) }
+	accepted := func(w *writer) bool { acceptHolds(w.Tx); return w.Value("SELECT " + hasHoldsSetting).Bool() }
 	live, deleted := lockedUpload{}, lockedUpload{imageDeleted: true}
 	const (
 		noLocations   = "DELETE FROM image_locations;"
@@ -76,7 +76,7 @@ func TestMissingRowsAreNoticed(t *testing.T) {
 
 func TestEmptyTableIsCompleteOnlyIfAllImagesAreDeleted(t *testing.T) {
 	db := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t)})
-	dbtest.Upload(t, db, "a", "key")
+	dbtest.Upload(t, db.Registry, "a", "key")
 	for _, step := range []struct {
 		change string
 		want   bool

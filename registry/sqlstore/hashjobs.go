@@ -14,7 +14,7 @@ import (
 const hashQueue = engine.TablePrefix + "hashing"
 
 // AddHashJob adds a job.
-func (db *DB) AddHashJob(ctx context.Context, imageID string, wait time.Duration) (j registry.Job, err error) {
+func (db *Hashes) AddHashJob(ctx context.Context, imageID string, wait time.Duration) (j registry.Job, err error) {
 	if err := registry.CheckText("id", imageID, engine.IDLength); err != nil {
 		return j, err
 	}
@@ -34,7 +34,7 @@ func (w *writer) addHashJob(imageID string, wait time.Duration) registry.Job {
 }
 
 // ClaimHashJob returns the oldest job that is due.
-func (db *DB) ClaimHashJob(
+func (db *Hashes) ClaimHashJob(
 	ctx context.Context, hold time.Duration, except ...string,
 ) (j registry.Job, ok bool, err error) {
 	and, args := "", engine.AppendStrings(nil, except)
@@ -56,7 +56,7 @@ func (db *DB) ClaimHashJob(
 var errReplaced = errors.New("the data of the image was replaced")
 
 // SaveHashes stores the results that still fit.
-func (db *DB) SaveHashes(ctx context.Context, results []registry.HashedData) (refused []error, err error) {
+func (db *Hashes) SaveHashes(ctx context.Context, results []registry.HashedData) (refused []error, err error) {
 	err = db.write(ctx, "save hashes", func(w *writer) error {
 		refused = make([]error, len(results))
 		for i, h := range results {

@@ -29,7 +29,7 @@ func checkChanged(t *testing.T, want bool) func(bool, error) {
 }
 
 // testHashing needs a queue without other jobs.
-func testHashing(t *testing.T, r registry.Registry) {
+func testHashing(t *testing.T, r testRegistry) {
 	if h, ok := claimHashJob(t, r, time.Hour); ok {
 		t.Fatalf("got %v of an empty queue", h)
 	}
@@ -83,7 +83,7 @@ func testHashing(t *testing.T, r registry.Registry) {
 }
 
 // testNamedByOthers belongs to uploadTests, because they use the same URLs.
-func testNamedByOthers(t *testing.T, r registry.Registry) {
+func testNamedByOthers(t *testing.T, r testRegistry) {
 	m := dbtest.NewQueuedImage()
 	m.Status = image.Active
 	m.Locations = []image.Location{{URL: "file:///theirs", Status: "active"}}

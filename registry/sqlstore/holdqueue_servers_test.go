@@ -28,7 +28,7 @@ func testHostsPlaceHoldsTogether(t *testing.T, url string) {
 	}})
 	m := dbtest.NewQueuedImage()
 	m.Status = image.Active
-	m = dbtest.CreateImage(t, db, m)
+	m = dbtest.CreateImage(t, db.Registry, m)
 	var calls sync.WaitGroup
 	testkit.Must(t, db.write(t.Context(), "test", func(w *writer) error {
 		if _, err := w.lockRow(m.ID); err != nil {
@@ -36,17 +36,17 @@ func testHostsPlaceHoldsTogether(t *testing.T, url string) {
 		}
 		for i := range hosts {
 			calls.Go(func() {
-				if err := db.HoldImage(t.Context(), m.ID, fmt.Sprint("host ", i), false); err != nil {
+				if err := db.Disks.HoldImage(t.Context(), m.ID, fmt.Sprint("host ", i), false); err != nil {
 					t.Error(err)
 				}
 			})
 		}
 		for queued := 0; queued < hosts-1; time.Sleep(time.Millisecond) { // the first call may have begun alone
-			db.holds.mu.Lock()
-			if b := db.holds.latest[holdKey{m.ID, false}]; b != nil {
+			db.Disks.holds.mu.Lock()
+			if b := db.Disks.holds.latest[holdKey{m.ID, false}]; b != nil {
 				queued = len(b.hosts)
 			}
-			db.holds.mu.Unlock()
+			db.Disks.holds.mu.Unlock()
 		}
 		return nil
 	}))

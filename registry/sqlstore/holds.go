@@ -16,7 +16,7 @@ import (
 // ignore it, and a Glance's scrubber too. Its locations have the status pending_delete, so their data is in use.
 
 // HoldImage creates or renews the hold of a host.
-func (db *DB) HoldImage(ctx context.Context, imageID, host string, withdrawn bool) error {
+func (db *Disks) HoldImage(ctx context.Context, imageID, host string, withdrawn bool) error {
 	if err := registry.CheckText("The name of the host", host, 255); err != nil {
 		return err
 	}
@@ -26,7 +26,7 @@ func (db *DB) HoldImage(ctx context.Context, imageID, host string, withdrawn boo
 }
 
 // holdImage creates or renews the holds of several hosts, and returns the error of each.
-func (db *DB) holdImage(ctx context.Context, imageID string, hosts []string, withdrawn bool) []error {
+func (db *Disks) holdImage(ctx context.Context, imageID string, hosts []string, withdrawn bool) []error {
 	errs := make([]error, len(hosts))
 	err := db.write(ctx, "hold image", func(w *writer) error {
 		clear(errs)
@@ -87,7 +87,7 @@ func (w *writer) addHolds(id string, hosts []string, added []int, errs []error, 
 		// A deletion locks this row before it reads the holds, see removeEndedHolds.
 		//mutate:delete TestHoldOnOtherServerKeepsDataOnGalera
 		w.incrementVersion(id)
-		w.markHolds()
+		w.db.markHolds(w.Tx)
 	}
 }
 
@@ -100,7 +100,7 @@ func (w *writer) keepDeleted(id string) {
 }
 
 // EndHold makes the hold of a host expire.
-func (db *DB) EndHold(ctx context.Context, imageID, host string) error {
+func (db *Disks) EndHold(ctx context.Context, imageID, host string) error {
 	if registry.CheckText("id", imageID, engine.IDLength) != nil || registry.CheckText("host", host, 255) != nil {
 		return nil
 	}
@@ -118,7 +118,7 @@ func (db *DB) EndHold(ctx context.Context, imageID, host string) error {
 }
 
 // HeldImage returns a deleted or deactivated image on which a host has a hold.
-func (db *DB) HeldImage(ctx context.Context, imageID string) (image.Image, error) {
+func (db *Disks) HeldImage(ctx context.Context, imageID string) (image.Image, error) {
 	defer db.pool.Observe("held image")()
 	if registry.CheckText("id", imageID, engine.IDLength) != nil {
 		return image.Image{}, notFound(imageID)
@@ -127,7 +127,7 @@ func (db *DB) HeldImage(ctx context.Context, imageID string) (image.Image, error
 	return m, db.pool.Wrap(ctx, "held image", err)
 }
 
-func (db *DB) queryHeldImage(ctx context.Context, imageID string) (m image.Image, err error) {
+func (db *Disks) queryHeldImage(ctx context.Context, imageID string) (m image.Image, err error) {
 	held, err := engine.QueryRow(ctx, db.pool, "SELECT image_id FROM glimpse_holds WHERE image_id = ? LIMIT 1", imageID)
 	if err != nil || held == nil {
 		return m, cmp.Or(err, notFound(imageID))
@@ -160,7 +160,7 @@ func (db *DB) queryHeldImage(ctx context.Context, imageID string) (m image.Image
 }
 
 // IsHolder reports whether a user holds an image; see registry.Disks.
-func (db *DB) IsHolder(ctx context.Context, imageID, user string) (bool, error) {
+func (db *Disks) IsHolder(ctx context.Context, imageID, user string) (bool, error) {
 	defer db.pool.Observe("holder of an image")()
 	if registry.CheckText("id", imageID, engine.IDLength) != nil {
 		return false, nil
@@ -175,7 +175,7 @@ func (db *DB) IsHolder(ctx context.Context, imageID, user string) (bool, error) 
 }
 
 // UnheldImages returns images whose holds have all ended.
-func (db *DB) UnheldImages(ctx context.Context, n int) (ids []string, held int, err error) {
+func (db *Disks) UnheldImages(ctx context.Context, n int) (ids []string, held int, err error) {
 	defer db.pool.Observe("unheld images")()
 	ids, err = engine.QueryStrings(ctx, db.pool, "SELECT image_id FROM glimpse_holds GROUP BY image_id HAVING MAX(expires) <= "+db.dialect.CurrentTime()+" LIMIT ?", n)
 	if err == nil {
@@ -186,7 +186,7 @@ func (db *DB) UnheldImages(ctx context.Context, n int) (ids []string, held int, 
 }
 
 // RemoveHolds removes the ended holds of an image, and returns the locations that its deletion has left.
-func (db *DB) RemoveHolds(ctx context.Context, imageID string) (m image.Image, err error) {
+func (db *Disks) RemoveHolds(ctx context.Context, imageID string) (m image.Image, err error) {
 	err = db.write(ctx, "remove holds", func(w *writer) error {
 		m = image.Image{ID: imageID}
 		_, status, _, _ := w.lockAnyImage(imageID) // the row may be purged
@@ -216,7 +216,7 @@ func (db *DB) RemoveHolds(ctx context.Context, imageID string) (m image.Image, e
 // record. So the caller must increment the version first if it deletes data.
 func (w *writer) removeEndedHolds(id string) (held bool) {
 	//mutate:false proxy/images/operations.TestHalfLoadedDatabaseDeletesNothing
-	if w.lacksHolds() || w.lacksSettings() { // with this ended hold, the scrubber decides after the load
+	if areHoldsMissing(w.Tx) || w.lacksSettings() { // with this ended hold, the scrubber decides after the load
 		w.Exec(w.db.dialect.InsertIgnore()+" glimpse_holds (image_id, host, expires) VALUES (?, '', 0)", id)
 		return true
 	}
@@ -231,7 +231,7 @@ func (w *writer) removeEndedHolds(id string) (held bool) {
 
 // ReleaseHeldImages makes held images pending_delete, so that Glance's scrubber can delete their data. No node may
 // run.
-func (db *DB) ReleaseHeldImages(ctx context.Context) (int, error) {
+func (db *Disks) ReleaseHeldImages(ctx context.Context) (int, error) {
 	return db.runStatement(ctx, "release held images", "UPDATE images SET status = 'pending_delete' WHERE deleted = 1 AND status = 'deleted' AND id IN (SELECT image_id FROM glimpse_holds)"+
 		" AND id IN (SELECT image_id FROM image_locations WHERE status = 'pending_delete')")
 }

@@ -23,12 +23,12 @@ func holdAndDelete(t *testing.T, db *DB, id string) {
 		ID: id, Status: image.Active, Visibility: image.Private, DiskFormat: &format, ContainerFormat: &format,
 		Locations: []image.Location{{URL: "file:///" + image.Secret(id)}},
 	}
-	_, err := db.Create(t.Context(), m)
+	_, err := db.Images.Create(t.Context(), m)
 	if err == nil {
-		err = db.HoldImage(t.Context(), id, "a", false)
+		err = db.Disks.HoldImage(t.Context(), id, "a", false)
 	}
 	if err == nil {
-		_, err = db.Update(t.Context(), id, func(m *image.Image) error { return m.SetStatus(image.Deleted) })
+		_, err = db.Images.Update(t.Context(), id, func(m *image.Image) error { return m.SetStatus(image.Deleted) })
 	}
 	testkit.Must(t, err)
 }
@@ -39,14 +39,14 @@ func TestHeldImageOutlivesPurgesAndRestores(t *testing.T) {
 		holdAndDelete(t, db, "i")
 		check := func() {
 			t.Helper()
-			if m, err := db.HeldImage(t.Context(), "i"); err != nil || len(m.Locations) != 1 {
+			if m, err := db.Disks.HeldImage(t.Context(), "i"); err != nil || len(m.Locations) != 1 {
 				t.Errorf("%+v, %v", m, err)
 			}
 		}
-		if _, err := db.PurgeDeleted(t.Context(), -time.Hour, true); err != nil {
+		if _, err := db.Purger.PurgeDeleted(t.Context(), -time.Hour, true); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := db.PurgeLeftovers(t.Context(), -time.Hour); err != nil {
+		if _, err := db.Purger.PurgeLeftovers(t.Context(), -time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		check()
@@ -55,14 +55,14 @@ func TestHeldImageOutlivesPurgesAndRestores(t *testing.T) {
 		if _, err := db.pool.ExecContext(t.Context(), "UPDATE images SET deleted_at = '2020-01-01 00:00:00'"); err != nil {
 			t.Fatal(err)
 		}
-		testkit.Must(t, db.HoldImage(t.Context(), "i", "a", true))
+		testkit.Must(t, db.Disks.HoldImage(t.Context(), "i", "a", true))
 		old, err := engine.QueryStrings(t.Context(), db.pool, "SELECT id FROM images WHERE deleted_at < '2021-01-01'")
 		if err != nil || len(old) > 0 {
 			t.Errorf("a renewed hold does not protect the rows from a Glance: %v", err)
 		}
 
 		// The hosts can't have renewed their holds since the backup.
-		testkit.Must(t, db.EndHold(t.Context(), "i", "a"))
+		testkit.Must(t, db.Disks.EndHold(t.Context(), "i", "a"))
 		var file bytes.Buffer
 		if _, err := db.Backup(t.Context(), &file); err != nil {
 			t.Fatal(err)
@@ -70,15 +70,15 @@ func TestHeldImageOutlivesPurgesAndRestores(t *testing.T) {
 		if _, err := db.Restore(t.Context(), bytes.NewReader(file.Bytes()), true); err != nil {
 			t.Fatal(err)
 		}
-		if ids, held, err := db.UnheldImages(t.Context(), 10); err != nil || len(ids) > 0 || held != 1 {
+		if ids, held, err := db.Disks.UnheldImages(t.Context(), 10); err != nil || len(ids) > 0 || held != 1 {
 			t.Errorf("after a restore: %v, %d, %v", ids, held, err)
 		}
 		check()
 
-		if n, err := db.ReleaseHeldImages(t.Context()); err != nil || n != 1 {
+		if n, err := db.Disks.ReleaseHeldImages(t.Context()); err != nil || n != 1 {
 			t.Errorf("%d images are left to a Glance: %v", n, err)
 		}
-		if ids, err := db.PendingDeletes(t.Context(), 0, 10); err != nil || len(ids) != 1 {
+		if ids, err := db.Deletions.PendingDeletes(t.Context(), 0, 10); err != nil || len(ids) != 1 {
 			t.Errorf("left to a Glance: %v, %v", ids, err)
 		}
 	})
@@ -86,7 +86,7 @@ func TestHeldImageOutlivesPurgesAndRestores(t *testing.T) {
 
 func TestHoldsOfAnImageAreLimited(t *testing.T) {
 	db := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t)})
-	if _, err := db.Create(t.Context(), image.Image{ID: "i", Status: image.Active, Visibility: image.Private}); err != nil {
+	if _, err := db.Images.Create(t.Context(), image.Image{ID: "i", Status: image.Active, Visibility: image.Private}); err != nil {
 		t.Fatal(err)
 	}
 	insert := func(from, to int, expires int64) {
@@ -102,7 +102,7 @@ func TestHoldsOfAnImageAreLimited(t *testing.T) {
 	insert(0, registry.MaxHolds-1, time.Now().Add(time.Hour).UnixMicro())
 	insert(registry.MaxHolds, registry.MaxHolds+5, 1) // expired ones don't count
 	for host, want := range []image.Kind{0, image.TooLarge} {
-		if err := db.HoldImage(t.Context(), "i", fmt.Sprint(host), false); err != nil && image.KindOf(err) != want || err == nil && want != 0 {
+		if err := db.Disks.HoldImage(t.Context(), "i", fmt.Sprint(host), false); err != nil && image.KindOf(err) != want || err == nil && want != 0 {
 			t.Errorf("host %d: %v", host, err)
 		}
 	}
@@ -113,7 +113,7 @@ func TestOnlyValidHoldOfUserCountsForExistingImage(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
 		holdAndDelete(t, db, "i") // with a hold of an earlier version
-		testkit.Must(t, db.HoldImage(t.Context(), "i", registry.HoldName("b", "nova"), true))
+		testkit.Must(t, db.Disks.HoldImage(t.Context(), "i", registry.HoldName("b", "nova"), true))
 		for _, step := range []struct {
 			change       string
 			nova, cinder bool
@@ -125,7 +125,7 @@ func TestOnlyValidHoldOfUserCountsForExistingImage(t *testing.T) {
 			_, err := db.pool.ExecContext(t.Context(), step.change)
 			testkit.Must(t, err)
 			for user, want := range map[string]bool{"nova": step.nova, "cinder": step.cinder} {
-				if got, err := db.IsHolder(t.Context(), "i", user); got != want || err != nil {
+				if got, err := db.Disks.IsHolder(t.Context(), "i", user); got != want || err != nil {
 					t.Errorf("after %s, %s: %v, %v", step.change, user, got, err)
 				}
 			}

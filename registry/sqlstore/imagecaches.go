@@ -13,7 +13,7 @@ const removalBatch = 500
 
 // RemoveCachedImages stores removals for all nodes. The update of the counter locks its row,
 // so that removals are committed in the order of their numbers, and no node misses one.
-func (db *DB) RemoveCachedImages(ctx context.Context, imageIDs ...string) error {
+func (db *Caches) RemoveCachedImages(ctx context.Context, imageIDs ...string) error {
 	for _, id := range imageIDs {
 		if err := registry.CheckText("id", id, engine.IDLength); err != nil {
 			return err
@@ -37,13 +37,13 @@ func (w *writer) requestReports() {
 }
 
 // CacheRemovals returns the removals after a number.
-func (db *DB) CacheRemovals(ctx context.Context, after int64) (registry.CacheRemovals, error) {
+func (db *Caches) CacheRemovals(ctx context.Context, after int64) (registry.CacheRemovals, error) {
 	defer db.pool.Observe("cache removals")()
 	r, err := db.cacheRemovals(ctx, after)
 	return r, db.pool.Wrap(ctx, "cache removals", err)
 }
 
-func (db *DB) cacheRemovals(ctx context.Context, after int64) (r registry.CacheRemovals, err error) {
+func (db *Caches) cacheRemovals(ctx context.Context, after int64) (r registry.CacheRemovals, err error) {
 	err = db.pool.QueryRowContext(ctx, "SELECT a.value, b.value FROM glimpse_cache_counters a, glimpse_cache_counters b WHERE a.name = 'removals' AND b.name = 'reports'").Scan(&r.Last, &r.Reports)
 	if err != nil || r.Last == after {
 		return r, err
@@ -73,18 +73,18 @@ func (db *DB) cacheRemovals(ctx context.Context, after int64) (r registry.CacheR
 }
 
 // ContentKeys returns the cache keys of the content of images.
-func (db *DB) ContentKeys(ctx context.Context, imageIDs ...string) ([]string, error) {
+func (db *Caches) ContentKeys(ctx context.Context, imageIDs ...string) ([]string, error) {
 	defer db.pool.Observe("content keys")()
 	keys, err := db.contentKeys(ctx, imageIDs)
 	return keys, db.pool.Wrap(ctx, "content keys", err)
 }
 
-func (db *DB) contentKeys(ctx context.Context, imageIDs []string) ([]string, error) {
+func (db *Caches) contentKeys(ctx context.Context, imageIDs []string) ([]string, error) {
 	return engine.QueryStrings(ctx, db.pool, "SELECT DISTINCT c.content_key FROM glimpse_content c JOIN image_locations l ON l.id = c.location_id WHERE l.image_id"+engine.InList(imageIDs), engine.AppendStrings(nil, imageIDs)...)
 }
 
 // StartCaching removes the saved list of a node.
-func (db *DB) StartCaching(ctx context.Context, node string) (removals int64, err error) {
+func (db *Caches) StartCaching(ctx context.Context, node string) (removals int64, err error) {
 	err = db.write(ctx, "start caching", func(w *writer) error {
 		w.Exec("DELETE FROM glimpse_cached_objects WHERE node = ?", node)
 		w.Exec("UPDATE glimpse_caching_nodes SET api = '' WHERE node = ?", node)
@@ -96,7 +96,7 @@ func (db *DB) StartCaching(ctx context.Context, node string) (removals int64, er
 }
 
 // PurgeCachingNodes removes the rows of nodes that are away, and old removals.
-func (db *DB) PurgeCachingNodes(ctx context.Context, age time.Duration) (purged int, err error) {
+func (db *Caches) PurgeCachingNodes(ctx context.Context, age time.Duration) (purged int, err error) {
 	before := db.dialect.CurrentTime() + " - ?"
 	err = db.write(ctx, "purge caching nodes", func(w *writer) error {
 		w.Exec("DELETE FROM glimpse_cache_counters WHERE name IN (SELECT "+counterOfNode+" FROM glimpse_caching_nodes n WHERE n.expires <= "+before+")", age.Microseconds())

@@ -13,7 +13,7 @@ import (
 )
 
 // testImageCaches needs a registry without other caches, because one removal affects all.
-func testImageCaches(t *testing.T, r registry.Registry) {
+func testImageCaches(t *testing.T, r testRegistry) {
 	t.Run("removals", func(t *testing.T) { testCacheRemoval(t, r) })
 	t.Run("lists", func(t *testing.T) { testCacheLists(t, r) })
 	t.Run("queue", func(t *testing.T) { testCacheQueue(t, r) })
@@ -22,12 +22,12 @@ func testImageCaches(t *testing.T, r registry.Registry) {
 	t.Run("pinned images", func(t *testing.T) { testPinnedImages(t, r) })
 }
 
-func reportNode(t *testing.T, r registry.Registry, node string, removals int64, ttl time.Duration) {
+func reportNode(t *testing.T, r testRegistry, node string, removals int64, ttl time.Duration) {
 	t.Helper()
 	testkit.Must(t, r.ReportCachingNode(t.Context(), registry.CachingNode{ID: node, API: node + ":9292", Removals: removals, TTL: ttl}))
 }
 
-func testCacheRemoval(t *testing.T, r registry.Registry) {
+func testCacheRemoval(t *testing.T, r testRegistry) {
 	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	begin, err := r.CacheRemovals(t.Context(), 0)
 	testkit.Must(t, err)
@@ -64,7 +64,7 @@ func testCacheRemoval(t *testing.T, r registry.Registry) {
 	}
 }
 
-func testCacheLists(t *testing.T, r registry.Registry) {
+func testCacheLists(t *testing.T, r testRegistry) {
 	const lister = "5f2e4a8c-0000-4000-8000-000000000001"
 	at := time.UnixMicro(1700000000123456)
 	shared := registry.CachedObject{Key: "k", Images: []string{"one", "two"}, Size: 5, Extents: []byte{0xff, 0, 0x80}, Count: 24, Hits: 3, LastRead: at.Add(time.Hour), CachedAt: at}
@@ -112,7 +112,7 @@ func testCacheLists(t *testing.T, r registry.Registry) {
 	}
 }
 
-func testCacheQueue(t *testing.T, r registry.Registry) {
+func testCacheQueue(t *testing.T, r testRegistry) {
 	for _, id := range []string{"one", "two", "one"} {
 		testkit.Must(t, r.QueueImage(t.Context(), id, 0))
 		time.Sleep(time.Millisecond) // the database orders the images by microseconds
@@ -147,7 +147,7 @@ func testCacheQueue(t *testing.T, r registry.Registry) {
 }
 
 // A node that learns late about a removal would also remove what a queued image has brought since.
-func testCacheQueueAfterRemoval(t *testing.T, r registry.Registry) {
+func testCacheQueueAfterRemoval(t *testing.T, r testRegistry) {
 	begin, err := r.CacheRemovals(t.Context(), 0)
 	testkit.Must(t, err)
 	reportNode(t, r, "n1", begin.Last, time.Hour)
@@ -177,7 +177,7 @@ func testCacheQueueAfterRemoval(t *testing.T, r registry.Registry) {
 	testkit.Must(t, err)
 }
 
-func testCacheQueueOfZones(t *testing.T, r registry.Registry) {
+func testCacheQueueOfZones(t *testing.T, r testRegistry) {
 	testkit.Must(t, r.QueueImage(t.Context(), "one", 0, "east", "west"))
 	testkit.Must(t, r.QueueImage(t.Context(), "one", 0, "west"))
 	if ids, err := r.QueuedImages(t.Context()); err != nil || !slices.Equal(ids, []string{"one"}) {
@@ -212,7 +212,7 @@ func testCacheQueueOfZones(t *testing.T, r registry.Registry) {
 	}
 }
 
-func testPinnedImages(t *testing.T, r registry.Registry) {
+func testPinnedImages(t *testing.T, r testRegistry) {
 	m, other := dbtest.CreateImage(t, r, dbtest.NewQueuedImage()), dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	before, err := r.CacheRemovals(t.Context(), 0)
 	testkit.Must(t, err)

@@ -12,16 +12,16 @@ import (
 )
 
 // Get returns an image that is not deleted.
-func (db *DB) Get(ctx context.Context, id string) (image.Image, error) {
+func (db *Images) Get(ctx context.Context, id string) (image.Image, error) {
 	return db.get(ctx, id, nil)
 }
 
 // GetWithoutTags is Get without the tags.
-func (db *DB) GetWithoutTags(ctx context.Context, id string) (image.Image, error) {
+func (db *Images) GetWithoutTags(ctx context.Context, id string) (image.Image, error) {
 	return db.get(ctx, id, new(string)) // no tag is empty
 }
 
-func (db *DB) get(ctx context.Context, id string, onlyTag *string) (image.Image, error) {
+func (db *Images) get(ctx context.Context, id string, onlyTag *string) (image.Image, error) {
 	defer db.pool.Observe("get")()
 	found, err := db.loadOne(ctx, db.pool, id, onlyTag)
 	if err != nil {
@@ -34,7 +34,7 @@ func (db *DB) get(ctx context.Context, id string, onlyTag *string) (image.Image,
 }
 
 // loadOne returns an image that may be deleted, or NotFound.
-func (db *DB) loadOne(ctx context.Context, q engine.Querier, id string, onlyTag *string) (*record, error) {
+func (db *core) loadOne(ctx context.Context, q engine.Querier, id string, onlyTag *string) (*record, error) {
 	if registry.CheckText("id", id, engine.IDLength) != nil {
 		return nil, notFound(id)
 	}
@@ -49,7 +49,7 @@ func (db *DB) loadOne(ctx context.Context, q engine.Querier, id string, onlyTag 
 }
 
 // Create stores a new image. It returns Conflict if the id is taken.
-func (db *DB) Create(ctx context.Context, m image.Image) (image.Image, error) {
+func (db *Images) Create(ctx context.Context, m image.Image) (image.Image, error) {
 	if err := registry.CheckStorable(m); err != nil {
 		return image.Image{}, err
 	}
@@ -72,12 +72,12 @@ func (db *DB) Create(ctx context.Context, m image.Image) (image.Image, error) {
 }
 
 // Update calls fn with the record and writes the changes. A deleted image is returned with DeletedAt.
-func (db *DB) Update(ctx context.Context, id string, fn func(*image.Image) error) (image.Image, error) {
+func (db *Images) Update(ctx context.Context, id string, fn func(*image.Image) error) (image.Image, error) {
 	return db.update(ctx, "update", id, nil, fn, func(*writer, image.Image, image.Image) error { return nil })
 }
 
 // UpdateWithinQuota changes an image unless its owner would then store too much.
-func (db *DB) UpdateWithinQuota(ctx context.Context, id string, quota int64, fn func(*image.Image) error) (image.Image, error) {
+func (db *Images) UpdateWithinQuota(ctx context.Context, id string, quota int64, fn func(*image.Image) error) (image.Image, error) {
 	return db.update(ctx, "update within quota", id, nil, fn, func(w *writer, old, stored image.Image) error {
 		if stored.StoredBytes() <= old.StoredBytes() {
 			return nil
@@ -90,7 +90,7 @@ func (db *DB) UpdateWithinQuota(ctx context.Context, id string, quota int64, fn 
 }
 
 // UpdateTag calls fn with a record that has no other tags, and writes the changes.
-func (db *DB) UpdateTag(ctx context.Context, id, tag string, limit int, fn func(*image.Image) error) (image.Image, error) {
+func (db *Images) UpdateTag(ctx context.Context, id, tag string, limit int, fn func(*image.Image) error) (image.Image, error) {
 	only := &tag
 	// Events and rules need all tags. The database may refuse to compare other text.
 	if len(db.config.EventTargets) > 0 || db.config.WarmCache != nil || db.hasKeepRules() || registry.CheckText("Tag", tag, 255) != nil {
@@ -109,7 +109,7 @@ func (db *DB) UpdateTag(ctx context.Context, id, tag string, limit int, fn func(
 }
 
 // update changes an image with fn. check sees the old and the new record, and can refuse the change.
-func (db *DB) update(ctx context.Context, op, id string, onlyTag *string, fn func(*image.Image) error, check func(w *writer, old, stored image.Image) error) (stored image.Image, err error) {
+func (db *Images) update(ctx context.Context, op, id string, onlyTag *string, fn func(*image.Image) error, check func(w *writer, old, stored image.Image) error) (stored image.Image, err error) {
 	err = db.write(ctx, op, func(w *writer) error {
 		old, err := w.lockRecord(id, onlyTag)
 		if err != nil {

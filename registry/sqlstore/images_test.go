@@ -22,7 +22,7 @@ import (
 )
 
 var imageTests = testGroup{
-	"all fields are stored": func(t *testing.T, r registry.Registry) {
+	"all fields are stored": func(t *testing.T, r testRegistry) {
 		m := newCompleteImage()
 		before := time.Now().UTC().Truncate(time.Second)
 		stored := dbtest.CreateImage(t, r, m)
@@ -39,13 +39,13 @@ var imageTests = testGroup{
 			t.Error(d)
 		}
 	},
-	"a record without optional fields is stored": func(t *testing.T, r registry.Registry) {
+	"a record without optional fields is stored": func(t *testing.T, r testRegistry) {
 		m := image.Image{ID: uuid.New().String(), Status: image.Queued, Visibility: image.Private}
 		if d := cmp.Diff(m, dbtest.CreateImage(t, r, m), assigned); d != "" {
 			t.Error(d)
 		}
 	},
-	"an unknown id is not found": func(t *testing.T, r registry.Registry) {
+	"an unknown id is not found": func(t *testing.T, r testRegistry) {
 		for _, id := range []string{uuid.New().String(), "", "🚀", "a\x00b", "' OR 1=1", strings.Repeat("x", 300)} {
 			_, err := r.Get(t.Context(), id)
 			checkKind(t, err, image.NotFound)
@@ -55,7 +55,7 @@ var imageTests = testGroup{
 			checkKind(t, err, image.NotFound)
 		}
 	},
-	"the id of a deleted image can't be used again": func(t *testing.T, r registry.Registry) {
+	"the id of a deleted image can't be used again": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		_, err := r.Create(t.Context(), m)
 		checkKind(t, err, image.Conflict)
@@ -63,7 +63,7 @@ var imageTests = testGroup{
 		_, err = r.Create(t.Context(), m)
 		checkKind(t, err, image.Conflict)
 	},
-	"an update stores all changes": func(t *testing.T, r registry.Registry) {
+	"an update stores all changes": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, newCompleteImage())
 		change := func(m *image.Image) {
 			m.Name, m.Owner, m.Size, m.Checksum = nil, new("p2"), nil, new("c")
@@ -84,13 +84,13 @@ var imageTests = testGroup{
 			t.Error(d)
 		}
 	},
-	"an update without a change keeps the version": func(t *testing.T, r registry.Registry) {
+	"an update without a change keeps the version": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, newCompleteImage())
 		if d := cmp.Diff(m, updateImage(t, r, m.ID, func(*image.Image) {})); d != "" {
 			t.Error(d)
 		}
 	},
-	"an error of the callback cancels the update": func(t *testing.T, r registry.Registry) {
+	"an error of the callback cancels the update": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, newCompleteImage())
 		own := errors.New("own")
 		_, err := r.Update(t.Context(), m.ID, func(m *image.Image) error { m.Name = nil; m.Tags = nil; return own })
@@ -101,7 +101,7 @@ var imageTests = testGroup{
 			t.Error(d)
 		}
 	},
-	"a deleted property can be added again": func(t *testing.T, r registry.Registry) {
+	"a deleted property can be added again": func(t *testing.T, r testRegistry) {
 		m := dbtest.NewQueuedImage()
 		m.Properties = map[string]string{"a": "1", "b": "2"}
 		dbtest.CreateImage(t, r, m)
@@ -116,7 +116,7 @@ var imageTests = testGroup{
 			}
 		}
 	},
-	"tags keep their order": func(t *testing.T, r registry.Registry) {
+	"tags keep their order": func(t *testing.T, r testRegistry) {
 		m := dbtest.NewQueuedImage()
 		m.Tags = []string{"c", "a", "b"}
 		dbtest.CreateImage(t, r, m)
@@ -132,7 +132,7 @@ var imageTests = testGroup{
 			t.Errorf("got %v", got)
 		}
 	},
-	"locations can be added and deleted": func(t *testing.T, r registry.Registry) {
+	"locations can be added and deleted": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, newCompleteImage())
 		first, second := m.Locations[0], m.Locations[1]
 		m = updateImage(t, r, m.ID, func(m *image.Image) {
@@ -143,7 +143,7 @@ var imageTests = testGroup{
 			t.Errorf("got %#v", m.Locations)
 		}
 	},
-	"the locations of another image are refused": func(t *testing.T, r registry.Registry) {
+	"the locations of another image are refused": func(t *testing.T, r testRegistry) {
 		other, m := dbtest.CreateImage(t, r, newCompleteImage()), dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		_, err := r.Update(t.Context(), m.ID, func(m *image.Image) error { m.Locations = other.Locations; return nil })
 		checkKind(t, err, image.NotFound)
@@ -151,7 +151,7 @@ var imageTests = testGroup{
 			t.Error(d)
 		}
 	},
-	"a deletion returns what was deleted": func(t *testing.T, r registry.Registry) {
+	"a deletion returns what was deleted": func(t *testing.T, r testRegistry) {
 		for _, status := range []image.Status{image.Deleted, image.PendingDelete} {
 			m := dbtest.CreateImage(t, r, newCompleteImage())
 			got := updateImage(t, r, m.ID, func(m *image.Image) { m.Status = status })
@@ -165,7 +165,7 @@ var imageTests = testGroup{
 		}
 	},
 	// Each writer adds ten properties and increments a common counter.
-	"concurrent updates lose no change": func(t *testing.T, r registry.Registry) {
+	"concurrent updates lose no change": func(t *testing.T, r testRegistry) {
 		m := dbtest.NewQueuedImage()
 		m.Properties = map[string]string{"n": "0"}
 		dbtest.CreateImage(t, r, m)
@@ -195,7 +195,7 @@ var imageTests = testGroup{
 			t.Errorf("n %s, %d properties, min_disk %d, version %d", got.Properties["n"], len(got.Properties), got.MinDisk, got.Version)
 		}
 	},
-	"text that the tables can't store is refused": func(t *testing.T, r registry.Registry) {
+	"text that the tables can't store is refused": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, newCompleteImage())
 		for name, spoil := range map[string]func(*image.Image){
 			"4-byte name":        func(m *image.Image) { m.Name = new("🚀") },
@@ -229,7 +229,7 @@ var imageTests = testGroup{
 		ok.Name = new(strings.Repeat("☂", 255))
 		dbtest.CreateImage(t, r, ok)
 	},
-	"a cancelled context ends each call": func(t *testing.T, r registry.Registry) {
+	"a cancelled context ends each call": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -246,7 +246,7 @@ var imageTests = testGroup{
 			t.Error("the update was stored although the context was cancelled")
 		}
 	},
-	"an update can't change the id and the times": func(t *testing.T, r registry.Registry) {
+	"an update can't change the id and the times": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		got := updateImage(t, r, m.ID, func(m *image.Image) {
 			m.ID, m.CreatedAt, m.UpdatedAt, m.DeletedAt, m.Version = "other", time.Time{}, time.Time{}, new(time.Now()), 77
@@ -256,7 +256,7 @@ var imageTests = testGroup{
 			t.Errorf("got %#v", got)
 		}
 	},
-	"returned records are copies": func(t *testing.T, r registry.Registry) {
+	"returned records are copies": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, newCompleteImage())
 		got := dbtest.GetImage(t, r, m.ID)
 		got.Properties["os"], got.Tags[0], got.Locations[0].Metadata["store"] = "spoilt", "spoilt", "spoilt"
@@ -264,7 +264,7 @@ var imageTests = testGroup{
 			t.Error(d)
 		}
 	},
-	"the registry answers": func(t *testing.T, r registry.Registry) { testkit.Must(t, r.Ping(t.Context())) },
+	"the registry answers": func(t *testing.T, r testRegistry) { testkit.Must(t, r.Ping(t.Context())) },
 }
 
 // newCompleteImage sets every field.

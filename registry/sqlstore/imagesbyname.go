@@ -18,7 +18,7 @@ type NamedImage struct {
 
 // ImagesWithName returns the images of all projects that have a name, also hidden ones. With restorable, it returns
 // deleted images that wait for the removal of their data instead. MySQL ignores the case, accents and spaces at the end.
-func (db *DB) ImagesWithName(ctx context.Context, name string, restorable bool) (list []NamedImage, err error) {
+func (db *Images) ImagesWithName(ctx context.Context, name string, restorable bool) (list []NamedImage, err error) {
 	defer db.pool.Observe("images with name")()
 	const maxName = 255
 	if name == "" || registry.CheckText("name", name, maxName) != nil { // no image has such a name

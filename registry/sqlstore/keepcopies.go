@@ -26,9 +26,9 @@ const importLockProperty = "os_glance_import_task"
 const taskEndSlack = 2 * time.Second
 
 // SetKeepRules makes each later change of a record apply the rules.
-func (db *DB) SetKeepRules(rules registry.KeepRules) { db.keepRules.Store(&rules) }
+func (db *Keeping) SetKeepRules(rules registry.KeepRules) { db.keepRules.Store(&rules) }
 
-func (db *DB) hasKeepRules() bool {
+func (db *core) hasKeepRules() bool {
 	rules := db.keepRules.Load()
 	return rules != nil && (*rules).HasRules()
 }
@@ -40,7 +40,7 @@ type keepWork struct {
 }
 
 // PlanCopies returns the copies that the rules want of each image.
-func (db *DB) PlanCopies(ctx context.Context, rules registry.KeepRules, images []image.Image) (plans []registry.RulePlan, err error) {
+func (db *Keeping) PlanCopies(ctx context.Context, rules registry.KeepRules, images []image.Image) (plans []registry.RulePlan, err error) {
 	defer db.pool.Observe("plan copies")()
 	work, err := db.planCopies(ctx, db.pool, rules, images)
 	for _, k := range work {
@@ -51,7 +51,7 @@ func (db *DB) PlanCopies(ctx context.Context, rules registry.KeepRules, images [
 }
 
 // ApplyKeepRules carries out the plan of one image. A deleted image needs nothing.
-func (db *DB) ApplyKeepRules(ctx context.Context, rules registry.KeepRules, imageID string) error {
+func (db *Keeping) ApplyKeepRules(ctx context.Context, rules registry.KeepRules, imageID string) error {
 	err := db.write(ctx, "apply keep rules", func(w *writer) error {
 		r, err := w.lockImage(imageID)
 		if err == nil {
@@ -120,7 +120,7 @@ func hasCopy(rules registry.KeepRules, m image.Image, store string) bool {
 // copyKey names the copy of an image in a store.
 type copyKey struct{ imageID, store string }
 
-func (db *DB) copyKey(imageID, store string) copyKey {
+func (db *core) copyKey(imageID, store string) copyKey {
 	return copyKey{db.dialect.NormalizeID(imageID), store}
 }
 
@@ -131,7 +131,7 @@ type keepFacts struct {
 	removed map[copyKey]bool              // by the deleted rows of locations
 }
 
-func (db *DB) planCopies(ctx context.Context, q engine.Querier, rules registry.KeepRules, images []image.Image) (work []keepWork, err error) {
+func (db *core) planCopies(ctx context.Context, q engine.Querier, rules registry.KeepRules, images []image.Image) (work []keepWork, err error) {
 	f, err := db.loadKeepFacts(ctx, q, rules, images)
 	if err != nil {
 		return nil, err
@@ -142,7 +142,7 @@ func (db *DB) planCopies(ctx context.Context, q engine.Querier, rules registry.K
 	return work, nil
 }
 
-func (db *DB) planImage(rules registry.KeepRules, m image.Image, f keepFacts) (k keepWork) {
+func (db *core) planImage(rules registry.KeepRules, m image.Image, f keepFacts) (k keepWork) {
 	isFinal := m.Properties[importLockProperty] == "" // a running import may still remove its copy
 	// The ended jobs of requests stay if a node of 0.4.0 has ended the last task.
 	jobs := slices.DeleteFunc(slices.Clone(f.jobs[db.dialect.NormalizeID(m.ID)]), func(j registry.CopyJob) bool {
@@ -180,7 +180,7 @@ func (db *DB) planImage(rules registry.KeepRules, m image.Image, f keepFacts) (k
 	return k
 }
 
-func (db *DB) loadKeepFacts(ctx context.Context, q engine.Querier, rules registry.KeepRules, images []image.Image) (f keepFacts, err error) {
+func (db *core) loadKeepFacts(ctx context.Context, q engine.Querier, rules registry.KeepRules, images []image.Image) (f keepFacts, err error) {
 	var all, wanted, lacking []string
 	for _, m := range images {
 		all = append(all, m.ID)
@@ -210,7 +210,7 @@ func (db *DB) loadKeepFacts(ctx context.Context, q engine.Querier, rules registr
 }
 
 // findRemovedCopies returns the copies with a deleted row that no import explains.
-func (db *DB) findRemovedCopies(ctx context.Context, q engine.Querier, rules registry.KeepRules, ids []string) (map[copyKey]bool, error) {
+func (db *core) findRemovedCopies(ctx context.Context, q engine.Querier, rules registry.KeepRules, ids []string) (map[copyKey]bool, error) {
 	copies, explained := map[int64]copyKey{}, map[int64]bool{}
 	query := "SELECT l.id, l.value, l.meta_data, l.status, l.image_id, l.deleted_at, t.status, t.created_at, t.updated_at, i.input" +
 		" FROM image_locations l LEFT JOIN tasks t ON t.image_id = l.image_id LEFT JOIN task_info i ON i.task_id = t.id" +

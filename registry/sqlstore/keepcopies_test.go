@@ -100,7 +100,7 @@ func TestOnlyAnImportExplainsARemovedCopy(t *testing.T) {
 	} {
 		m := imageInStores(fmt.Sprint(i), append(slices.Repeat([]string{"far"}, len(c.deleted)), "main")...)
 		m.Tags = []string{"far"}
-		m = dbtest.CreateImage(t, db, m)
+		m = dbtest.CreateImage(t, db.Registry, m)
 		at := func(second int) string { return db.dialect.FormatTime(time.Unix(int64(second), 0)) }
 		testkit.Must(t, db.write(t.Context(), "test", func(w *writer) error {
 			w.Exec("INSERT INTO tasks (id, image_id, status, created_at, updated_at, type, owner, deleted) VALUES (?, ?, ?, ?, ?, '', '', 0)",
@@ -111,7 +111,7 @@ func TestOnlyAnImportExplainsARemovedCopy(t *testing.T) {
 			}
 			return nil
 		}))
-		m = dbtest.GetImage(t, db, m.ID)
+		m = dbtest.GetImage(t, db.Registry, m.ID)
 		dbtest.FailEachQuery(t, db.pool, func(q engine.Querier) error {
 			facts, err := db.loadKeepFacts(t.Context(), q, tagRules{}, []image.Image{m})
 			if err == nil && !maps.Equal(facts.removed, map[copyKey]bool{{m.ID, "far"}: c.isRemoved}) {
@@ -124,17 +124,17 @@ func TestOnlyAnImportExplainsARemovedCopy(t *testing.T) {
 
 func TestChangesOfRecordsApplyRules(t *testing.T) {
 	db := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t)})
-	db.SetKeepRules(tagRules{})
-	dbtest.CreateImage(t, db, imageInStores("a", "main", "main", "far", "", strings.Repeat("s", 65)))
-	updateImage(t, db, "a", func(m *image.Image) { m.Locations = m.Locations[:1] })
+	db.Keeping.SetKeepRules(tagRules{})
+	dbtest.CreateImage(t, db.Registry, imageInStores("a", "main", "main", "far", "", strings.Repeat("s", 65)))
+	updateImage(t, db.Registry, "a", func(m *image.Image) { m.Locations = m.Locations[:1] })
 	dbtest.CheckRows(t, db.pool, listNotes, "a/far")
 	dbtest.ExecAll(t, db.pool, "DELETE FROM image_locations WHERE deleted = 1") // a purge
-	updateImage(t, db, "a", func(m *image.Image) { m.Tags = []string{"far", "new"} })
+	updateImage(t, db.Registry, "a", func(m *image.Image) { m.Tags = []string{"far", "new"} })
 	dbtest.CheckRows(t, db.pool, listJobs, "a/new/rule")
-	_, err := db.UpdateTag(t.Context(), "a", "x", 10, func(m *image.Image) error { m.Tags = append(m.Tags, "x"); return nil })
+	_, err := db.Images.UpdateTag(t.Context(), "a", "x", 10, func(m *image.Image) error { m.Tags = append(m.Tags, "x"); return nil })
 	testkit.Must(t, err)
 	dbtest.CheckRows(t, db.pool, listJobs, "a/new/rule a/x/rule")
-	updateImage(t, db, "a", func(m *image.Image) { m.Tags = nil })
+	updateImage(t, db.Registry, "a", func(m *image.Image) { m.Tags = nil })
 	dbtest.CheckRows(t, db.pool, listJobs, "")
 
 	for _, c := range []struct {
@@ -157,22 +157,22 @@ func TestChangesOfRecordsApplyRules(t *testing.T) {
 
 func TestOutdatedPlansAreApplied(t *testing.T) {
 	db, ctx := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t)}), t.Context()
-	dbtest.CreateImage(t, db, imageInStores("a", "main"))
+	dbtest.CreateImage(t, db.Registry, imageInStores("a", "main"))
 	for _, tag := range []string{"main", "far", "main"} { // needs a note, a job, and the end of the job
-		m := updateImage(t, db, "a", func(m *image.Image) { m.Tags = []string{tag} })
+		m := updateImage(t, db.Registry, "a", func(m *image.Image) { m.Tags = []string{tag} })
 		for _, want := range []bool{true, false} {
-			if plans, err := db.PlanCopies(ctx, tagRules{}, []image.Image{m}); err != nil || plans[0].Outdated != want {
+			if plans, err := db.Keeping.PlanCopies(ctx, tagRules{}, []image.Image{m}); err != nil || plans[0].Outdated != want {
 				t.Errorf("%s: %+v, %v, want outdated = %v", tag, plans, err, want)
 			}
-			testkit.Must(t, db.ApplyKeepRules(ctx, tagRules{}, "a"))
+			testkit.Must(t, db.Keeping.ApplyKeepRules(ctx, tagRules{}, "a"))
 		}
 	}
-	testkit.Must(t, db.ApplyKeepRules(ctx, tagRules{}, "deleted"))
+	testkit.Must(t, db.Keeping.ApplyKeepRules(ctx, tagRules{}, "deleted"))
 }
 
 func TestFailedQueryOfCopiesIsNoEmptyAnswer(t *testing.T) {
 	db, ctx := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t)}), t.Context()
-	m := dbtest.CreateImage(t, db, imageInStores("a", "main"))
+	m := dbtest.CreateImage(t, db.Registry, imageInStores("a", "main"))
 	errorOf := func(_ any, err error) error { return err }
 	check := func(errs ...error) {
 		t.Helper()
@@ -183,17 +183,17 @@ func TestFailedQueryOfCopiesIsNoEmptyAnswer(t *testing.T) {
 		}
 	}
 	update := func() error {
-		_, _, err := db.UpdateImports(ctx, "a", func(*registry.Imports) error { t.Error("the caller gets incomplete data"); return nil })
+		_, _, err := db.ImportTasks.UpdateImports(ctx, "a", func(*registry.Imports) error { t.Error("the caller gets incomplete data"); return nil })
 		return err
 	}
 	dbtest.ExecAll(t, db.pool, "DROP TABLE "+copyJobTable)
-	check(update(), db.ApplyKeepRules(ctx, tagRules{}, "a"))
+	check(update(), db.Keeping.ApplyKeepRules(ctx, tagRules{}, "a"))
 	testkit.Must(t, db.RemoveSchema(ctx))
 	changes := registry.ImageChanges{Since: time.Unix(1, 0)}
-	check(update(), db.ForgetStore(ctx, "far"), db.SaveKeepState(ctx, ""), db.ForEachChangedImage(ctx, changes, nil), db.ForgetRestore(ctx),
-		errorOf(db.PlanCopies(ctx, tagRules{}, []image.Image{m})), errorOf(db.DueCopies(ctx, registry.CopyQuery{Stores: []string{"far"}})),
-		errorOf(db.CountRuleJobs(ctx)), errorOf(db.RuleRecords(ctx)), errorOf(db.KeepState(ctx)), errorOf(db.BookTransfer(ctx, "site", 1, 1)),
-		errorOf(db.StoreRecords(ctx)), errorOf(db.StoreWorkers(ctx, "far")), errorOf(db.IsRestored(ctx)))
+	check(update(), db.Nodes.ForgetStore(ctx, "far"), db.Keeping.SaveKeepState(ctx, ""), db.Keeping.ForEachChangedImage(ctx, changes, nil), db.Settings.ForgetRestore(ctx),
+		errorOf(db.Keeping.PlanCopies(ctx, tagRules{}, []image.Image{m})), errorOf(db.ImportTasks.DueCopies(ctx, registry.CopyQuery{Stores: []string{"far"}})),
+		errorOf(db.Keeping.CountRuleJobs(ctx)), errorOf(db.Keeping.RuleRecords(ctx)), errorOf(db.Keeping.KeepState(ctx)), errorOf(db.Keeping.BookTransfer(ctx, "site", 1, 1)),
+		errorOf(db.Nodes.StoreRecords(ctx)), errorOf(db.Nodes.StoreWorkers(ctx, "far")), errorOf(db.Settings.IsRestored(ctx)))
 	dbtest.ExecAll(t, db.pool, "DROP TABLE image_locations")
-	check(db.ForEachChangedImage(ctx, changes, nil), errorOf(db.ChangesFromNow(ctx)), errorOf(db.seemsLoaded(ctx, "image_locations")))
+	check(db.Keeping.ForEachChangedImage(ctx, changes, nil), errorOf(db.Keeping.ChangesFromNow(ctx)), errorOf(db.seemsLoaded(ctx, "image_locations")))
 }

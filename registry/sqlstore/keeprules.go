@@ -10,10 +10,10 @@ import (
 	"glimpse/registry/sqlstore/internal/engine"
 )
 
-var _ registry.Keeping = (*DB)(nil)
+var _ registry.Keeping = (*Keeping)(nil)
 
 // RuleRecords returns the rules of all nodes.
-func (db *DB) RuleRecords(ctx context.Context) ([]registry.RuleRecord, error) {
+func (db *Keeping) RuleRecords(ctx context.Context) ([]registry.RuleRecord, error) {
 	defer db.pool.Observe("rule records")()
 	all, err := engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.RuleRecord, error) {
 		age := time.Duration(c[4].Int()) * time.Microsecond
@@ -23,7 +23,7 @@ func (db *DB) RuleRecords(ctx context.Context) ([]registry.RuleRecord, error) {
 }
 
 // RecordRules removes and writes records. The rules are bytes, because a condition may have characters that utf8mb3 lacks.
-func (db *DB) RecordRules(ctx context.Context, own, outdated []registry.RuleRecord) error {
+func (db *Keeping) RecordRules(ctx context.Context, own, outdated []registry.RuleRecord) error {
 	return db.write(ctx, "record rules", func(w *writer) error {
 		for _, r := range slices.Concat(outdated, own) {
 			//mutate:replace TestRulesReplaceOnlyTheirOwnRecords AND node = ? => AND ? <> ''
@@ -38,7 +38,7 @@ func (db *DB) RecordRules(ctx context.Context, own, outdated []registry.RuleReco
 }
 
 // ChangesFromNow returns the time of the database and the id of the newest location.
-func (db *DB) ChangesFromNow(ctx context.Context) (c registry.ImageChanges, err error) {
+func (db *Keeping) ChangesFromNow(ctx context.Context) (c registry.ImageChanges, err error) {
 	defer db.pool.Observe("changed images")()
 	var now int64
 	query := "SELECT " + db.dialect.CurrentTime() + ", COALESCE((SELECT MAX(id) FROM image_locations), 0)"
@@ -48,9 +48,9 @@ func (db *DB) ChangesFromNow(ctx context.Context) (c registry.ImageChanges, err 
 }
 
 // ForEachChangedImage finds the changes through indexes that Glance has, so it reads no row of an unchanged image.
-func (db *DB) ForEachChangedImage(ctx context.Context, c registry.ImageChanges, fn func(image.Image) error) error {
+func (db *Keeping) ForEachChangedImage(ctx context.Context, c registry.ImageChanges, fn func(image.Image) error) error {
 	if c.Since.IsZero() {
-		return db.ForEachImage(ctx, fn)
+		return db.images.ForEachImage(ctx, fn)
 	}
 	const query = "SELECT id FROM images WHERE updated_at >= ? UNION ALL SELECT image_id FROM image_locations WHERE id > ?"
 	ids, err := engine.QueryStrings(ctx, db.pool, query, db.dialect.FormatTime(c.Since.Truncate(time.Second)), c.AfterLocation)
@@ -83,14 +83,14 @@ func (db *DB) ForEachChangedImage(ctx context.Context, c registry.ImageChanges, 
 }
 
 // KeepState returns the text of SaveKeepState.
-func (db *DB) KeepState(ctx context.Context) (text string, err error) {
+func (db *Keeping) KeepState(ctx context.Context) (text string, err error) {
 	defer db.pool.Observe("keep state")()
 	err = db.pool.QueryRowContext(ctx, "SELECT state FROM glimpse_keep_state WHERE id = 1").Scan(&text)
 	return text, db.pool.IgnoreNoRows(ctx, "keep state", err)
 }
 
 // SaveKeepState stores the progress of the search for missing copies.
-func (db *DB) SaveKeepState(ctx context.Context, text string) error {
+func (db *Keeping) SaveKeepState(ctx context.Context, text string) error {
 	_, err := db.runStatement(ctx, "save keep state",
 		"INSERT INTO glimpse_keep_state (id, state) VALUES (1, ?)"+db.dialect.OnDuplicateKey("id", "state = ?"), text, text)
 	return err
@@ -100,7 +100,7 @@ func (db *DB) SaveKeepState(ctx context.Context, text string) error {
 const maxBooking = 10 * time.Minute
 
 // BookTransfer extends the schedule of a site.
-func (db *DB) BookTransfer(ctx context.Context, site string, length, burst time.Duration) (wait time.Duration, err error) {
+func (db *Keeping) BookTransfer(ctx context.Context, site string, length, burst time.Duration) (wait time.Duration, err error) {
 	now := db.dialect.CurrentTime()
 	err = db.write(ctx, "book transfer", func(w *writer) error {
 		// The change locks the row, also on Galera.

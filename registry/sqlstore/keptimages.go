@@ -26,7 +26,7 @@ func (a lockedUpload) isKeptCopy() bool {
 }
 
 // KeptLocations returns the locations of the kept images. With onlyHeld, a host must still hold the image.
-func (db *DB) KeptLocations(ctx context.Context, onlyHeld bool) ([]registry.ImageLocation, error) {
+func (db *Inventory) KeptLocations(ctx context.Context, onlyHeld bool) ([]registry.ImageLocation, error) {
 	defer db.pool.Observe("kept locations")()
 	images := "SELECT i.id FROM images i WHERE " + isKeptImage
 	if onlyHeld {
@@ -36,12 +36,17 @@ func (db *DB) KeptLocations(ctx context.Context, onlyHeld bool) ([]registry.Imag
 	return all, db.pool.Wrap(ctx, "kept locations", err)
 }
 
-// WithKeptImages is the database for a move between stores. In its methods, a kept image looks active and has
+// WithKeptImages returns the registry for a move between stores. In its methods, a kept image looks active and has
 // DeletedAt. Only its locations can change. Users never get such a record.
-type WithKeptImages struct{ *DB }
+func (db *DB) WithKeptImages() registry.Registry { return withKeptImages{db.Registry, db.core} }
+
+type withKeptImages struct {
+	registry.Registry
+	*core
+}
 
 // loadKeptImage returns NotFound for all other images.
-func (db *DB) loadKeptImage(ctx context.Context, q engine.Querier, id string) (image.Image, error) {
+func (db *core) loadKeptImage(ctx context.Context, q engine.Querier, id string) (image.Image, error) {
 	r, err := db.loadOne(ctx, q, id, nil)
 	if err != nil {
 		return image.Image{}, err
@@ -63,8 +68,8 @@ func (db *DB) loadKeptImage(ctx context.Context, q engine.Querier, id string) (i
 }
 
 // Get also returns a kept image.
-func (k WithKeptImages) Get(ctx context.Context, id string) (image.Image, error) {
-	m, err := k.DB.Get(ctx, id)
+func (k withKeptImages) Get(ctx context.Context, id string) (image.Image, error) {
+	m, err := k.Registry.Get(ctx, id)
 	if image.KindOf(err) != image.NotFound {
 		return m, err
 	}
@@ -73,8 +78,8 @@ func (k WithKeptImages) Get(ctx context.Context, id string) (image.Image, error)
 }
 
 // Update also adds and removes the locations of a kept image.
-func (k WithKeptImages) Update(ctx context.Context, id string, fn func(*image.Image) error) (image.Image, error) {
-	m, err := k.DB.Update(ctx, id, fn)
+func (k withKeptImages) Update(ctx context.Context, id string, fn func(*image.Image) error) (image.Image, error) {
+	m, err := k.Registry.Update(ctx, id, fn)
 	if image.KindOf(err) != image.NotFound {
 		return m, err
 	}
@@ -107,8 +112,8 @@ func (w *writer) changeKeptImage(id string, fn func(*image.Image) error) (image.
 }
 
 // BeginCopy also begins the copy of a kept image.
-func (k WithKeptImages) BeginCopy(ctx context.Context, imageID, store, node string) (registry.Upload, error) {
-	up, err := k.DB.BeginCopy(ctx, imageID, store, node)
+func (k withKeptImages) BeginCopy(ctx context.Context, imageID, store, node string) (registry.Upload, error) {
+	up, err := k.Registry.BeginCopy(ctx, imageID, store, node)
 	if image.KindOf(err) != image.NotFound {
 		return up, err
 	}
@@ -124,11 +129,11 @@ func (k WithKeptImages) BeginCopy(ctx context.Context, imageID, store, node stri
 }
 
 // CompleteCopy also completes the copy of a kept image.
-func (k WithKeptImages) CompleteCopy(
+func (k withKeptImages) CompleteCopy(
 	ctx context.Context, token, holder string, fn func(*image.Image) error,
 ) (m image.Image, err error) {
 	if !strings.HasPrefix(token, keptCopyMark) {
-		return k.DB.CompleteCopy(ctx, token, holder, fn)
+		return k.Registry.CompleteCopy(ctx, token, holder, fn)
 	}
 	err = k.withLockedUpload(ctx, "adopt kept copy", token, func(w *writer, at lockedUpload, _ *record) (err error) {
 		//mutate:false TestOnlyKeptImagesGetCopies

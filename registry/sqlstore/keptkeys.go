@@ -17,13 +17,13 @@ type KeptKey struct {
 }
 
 // NoteKeptKey records that the key of a deleted image has stayed.
-func (db *DB) NoteKeptKey(ctx context.Context, imageID, keyID string) error {
-	_, err := db.InitSetting(ctx, keptKeyPrefix+imageID, keyID)
+func (db *Deletions) NoteKeptKey(ctx context.Context, imageID, keyID string) error {
+	_, err := db.settings.InitSetting(ctx, keptKeyPrefix+imageID, keyID)
 	return err
 }
 
 // KeptKeys returns the recorded keys, except those that an existing image uses, such as a restored one.
-func (db *DB) KeptKeys(ctx context.Context) ([]KeptKey, error) {
+func (db *Deletions) KeptKeys(ctx context.Context) ([]KeptKey, error) {
 	defer db.pool.Observe("kept keys")()
 	used, err := engine.QueryStrings(ctx, db.pool, "SELECT LOWER(p.value) FROM image_properties p"+
 		" JOIN images i ON i.id = p.image_id"+
@@ -51,7 +51,7 @@ func (db *DB) KeptKeys(ctx context.Context) ([]KeptKey, error) {
 }
 
 // ForgetKeptKey removes the record of a key that the operator has seen.
-func (db *DB) ForgetKeptKey(ctx context.Context, k KeptKey) error {
+func (db *Deletions) ForgetKeptKey(ctx context.Context, k KeptKey) error {
 	_, err := db.runStatement(ctx, "forget kept key", "DELETE FROM glimpse_setting WHERE name = ?",
 		keptKeyPrefix+k.ImageID)
 	return err

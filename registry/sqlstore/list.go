@@ -10,7 +10,7 @@ import (
 )
 
 // List queries the ids of a page, then the records. If they are too large, it loads only some, by their sizes.
-func (db *DB) List(ctx context.Context, q registry.Query) ([]image.Image, error) {
+func (db *Images) List(ctx context.Context, q registry.Query) ([]image.Image, error) {
 	defer db.pool.Observe("list")()
 	if err := q.Validate(); err != nil {
 		return nil, err
@@ -22,7 +22,7 @@ func (db *DB) List(ctx context.Context, q registry.Query) ([]image.Image, error)
 	return page, db.pool.Wrap(ctx, "list", err)
 }
 
-func (db *DB) loadPage(ctx context.Context, q registry.Query) ([]image.Image, error) {
+func (db *Images) loadPage(ctx context.Context, q registry.Query) ([]image.Image, error) {
 	ids, err := db.finder.FindPage(ctx, q)
 	if err != nil {
 		return nil, err
@@ -31,7 +31,7 @@ func (db *DB) loadPage(ctx context.Context, q registry.Query) ([]image.Image, er
 }
 
 // loadListed returns the first of these images, until the page of q is full.
-func (db *DB) loadListed(ctx context.Context, ids []string, q registry.Query) ([]image.Image, error) {
+func (db *core) loadListed(ctx context.Context, ids []string, q registry.Query) ([]image.Image, error) {
 	// An image that was deleted meanwhile is still returned. A shorter page would look like the last one.
 	page := make([]image.Image, 0, len(ids))
 	records, fit, err := db.loadWithin(ctx, db.pool, recordQuery{ids: ids, limit: q.MaxBytes})
@@ -61,7 +61,7 @@ var walkPage = registry.Query{Limit: 200, MaxBytes: 4 << 20}
 
 // ForEachImage calls fn for every image of every project, also hidden ones, in the order of their ids. It reads each row
 // once. Unlike the pages of List, it continues after an image that was deleted meanwhile.
-func (db *DB) ForEachImage(ctx context.Context, fn func(image.Image) error) error {
+func (db *Images) ForEachImage(ctx context.Context, fn func(image.Image) error) error {
 	const query = "SELECT id FROM images WHERE id > ? AND " + live + " AND COALESCE(status, '') <> 'killed' ORDER BY id LIMIT ?"
 	for after := ""; ; {
 		ids, err := engine.QueryStrings(ctx, db.pool, query, after, walkPage.Limit)
@@ -85,7 +85,7 @@ func (db *DB) ForEachImage(ctx context.Context, fn func(image.Image) error) erro
 }
 
 // countFitting returns how many images, at least one, have together about limit bytes. 0: no limit.
-func (db *DB) countFitting(ctx context.Context, ids []string, limit int64) (int, error) {
+func (db *core) countFitting(ctx context.Context, ids []string, limit int64) (int, error) {
 	if limit <= 0 || len(ids) == 1 {
 		return len(ids), nil
 	}

@@ -18,7 +18,7 @@ func testList(t *testing.T, open openRegistry) {
 	t.Run("visibility", func(t *testing.T) { testVisibility(t, open(t, longLease)) })
 	r := open(t, longLease)
 	createImages(t, r)
-	for name, test := range map[string]func(t *testing.T, r registry.Registry){
+	for name, test := range (testGroup{
 		"filters":                     testFilters,
 		"invalid filters are refused": testBadFilters,
 		"pages contain the whole list in every order": testPages,
@@ -27,7 +27,7 @@ func testList(t *testing.T, open openRegistry) {
 		"the limit 0 returns an empty page":           testNoLimit,
 		"the marker must be visible to the caller":    testMarker,
 		"listed records are complete":                 testWhole,
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) { test(t, r) })
 	}
 }
@@ -54,7 +54,7 @@ func names(t *testing.T, r registry.Registry, q registry.Query) string {
 
 // Four owners, each with an image of each visibility; p1's shared one is
 // accepted by p2, pending for p3 and rejected by p4.
-func testVisibility(t *testing.T, r registry.Registry) {
+func testVisibility(t *testing.T, r testRegistry) {
 	ids := map[string]string{}
 	for _, owner := range []string{"p1", "p2", "p3", "p4"} {
 		for _, v := range []image.Visibility{image.Private, image.Public, image.Shared, image.Community} {
@@ -123,7 +123,7 @@ func testVisibility(t *testing.T, r registry.Registry) {
 
 // createImages creates images named a to j for the filters and orders, with NULLs and equal
 // values.
-func createImages(t *testing.T, r registry.Registry) {
+func createImages(t *testing.T, r testRegistry) {
 	t.Helper()
 	for i, spoil := range []func(*image.Image){
 		func(m *image.Image) {
@@ -156,7 +156,7 @@ func createImages(t *testing.T, r registry.Registry) {
 	deleteImage(t, r, dbtest.CreateImage(t, r, gone).ID)
 }
 
-func testFilters(t *testing.T, r registry.Registry) {
+func testFilters(t *testing.T, r testRegistry) {
 	field := func(field string, values ...string) registry.Query {
 		return registry.Query{Equals: []registry.FieldFilter{{Field: field, Values: values}}}
 	}
@@ -243,7 +243,7 @@ func testFilters(t *testing.T, r registry.Registry) {
 	}
 }
 
-func testBadFilters(t *testing.T, r registry.Registry) {
+func testBadFilters(t *testing.T, r testRegistry) {
 	for _, q := range []registry.Query{
 		{Equals: []registry.FieldFilter{{Field: "nope", Values: []string{"x"}}}},
 		{Equals: []registry.FieldFilter{{Field: "size", Values: []string{"x"}}}},
@@ -260,7 +260,7 @@ func testBadFilters(t *testing.T, r registry.Registry) {
 	}
 }
 
-func testPages(t *testing.T, r registry.Registry) {
+func testPages(t *testing.T, r testRegistry) {
 	keys := []string{"name", "status", "container_format", "disk_format", "size", "id", "created_at", "updated_at"}
 	for _, a := range keys {
 		for _, desc := range []bool{false, true} {
@@ -305,7 +305,7 @@ func testWalk(t *testing.T, r registry.Registry, q registry.Query, step int) {
 }
 
 // testPageBytes lists images of which a few have large properties.
-func testPageBytes(t *testing.T, r registry.Registry) {
+func testPageBytes(t *testing.T, r testRegistry) {
 	owner, text := "large", strings.Repeat("x", 50_000)
 	for i := range 12 {
 		m := dbtest.NewQueuedImage()
@@ -392,7 +392,7 @@ func keyText(key string, m image.Image) string {
 	return fmt.Sprintf("%20d", *m.Size)
 }
 
-func testDefaultOrder(t *testing.T, r registry.Registry) {
+func testDefaultOrder(t *testing.T, r testRegistry) {
 	want, err := r.List(t.Context(), registry.Query{Admin: true, Limit: 99, Sort: []registry.SortKey{{Field: "created_at", Desc: true}, {Field: "id", Desc: true}}})
 	testkit.Must(t, err)
 	got, err := r.List(t.Context(), registry.Query{Admin: true, Limit: 99})
@@ -402,14 +402,14 @@ func testDefaultOrder(t *testing.T, r registry.Registry) {
 	}
 }
 
-func testNoLimit(t *testing.T, r registry.Registry) {
+func testNoLimit(t *testing.T, r testRegistry) {
 	page, err := r.List(t.Context(), registry.Query{Admin: true})
 	if err != nil || page == nil || len(page) != 0 {
 		t.Error(page, err)
 	}
 }
 
-func testMarker(t *testing.T, r registry.Registry) {
+func testMarker(t *testing.T, r testRegistry) {
 	secret, public, hidden := dbtest.NewQueuedImage(), dbtest.NewQueuedImage(), dbtest.NewQueuedImage()
 	secret.Owner, secret.Visibility = new("p9"), image.Private
 	hidden.Owner, hidden.Hidden, hidden.Visibility = new("p8"), true, image.Private
@@ -445,7 +445,7 @@ func testMarker(t *testing.T, r registry.Registry) {
 }
 
 // checkDeletionWhilePaging keeps the first image of a list, and deletes the others page by page.
-func checkDeletionWhilePaging(t *testing.T, r registry.Registry) {
+func checkDeletionWhilePaging(t *testing.T, r testRegistry) {
 	haveSameID := func(a, b image.Image) bool { return a.ID == b.ID }
 	for i, c := range []struct {
 		sort      []registry.SortKey
@@ -486,7 +486,7 @@ func checkDeletionWhilePaging(t *testing.T, r registry.Registry) {
 	}
 }
 
-func testWhole(t *testing.T, r registry.Registry) {
+func testWhole(t *testing.T, r testRegistry) {
 	page, err := r.List(t.Context(), registry.Query{Admin: true, Limit: 99})
 	testkit.Must(t, err)
 	for _, m := range page {

@@ -11,6 +11,7 @@ import (
 
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/engine"
+	"glimpse/registry/sqlstore/internal/urlcipher"
 )
 
 // One statement loads the whole record, so that its parts fit together without a transaction. They are joined by
@@ -85,7 +86,7 @@ type imageRows [partVersion + 1][][]engine.Cell
 
 // loadWithin returns the existing images in the order of their ids, including deleted ones. fit is false if their size reaches
 // the limit of the query.
-func (db *DB) loadWithin(ctx context.Context, q engine.Querier, what recordQuery) (records []*record, fit bool, err error) {
+func (db *core) loadWithin(ctx context.Context, q engine.Querier, what recordQuery) (records []*record, fit bool, err error) {
 	if len(what.ids) == 0 {
 		return nil, true, nil
 	}
@@ -133,7 +134,7 @@ func childSize(c []engine.Cell) int64 {
 	return 0
 }
 
-func (p *imageRows) buildRecord(u urlCipher) (*record, error) {
+func (p *imageRows) buildRecord(u urlcipher.Cipher) (*record, error) {
 	r, err := parseImageRow(p[partImage][0])
 	if err != nil {
 		return nil, err
@@ -154,7 +155,7 @@ func (p *imageRows) buildRecord(u urlCipher) (*record, error) {
 	}
 	for _, c := range p[partLocation] {
 		r.Locations = append(r.Locations, image.Location{
-			ID: c[2].Int(), URL: u.decrypt(c[3].String), Metadata: decodeMetadata(c[4].String), Status: c[5].String,
+			ID: c[2].Int(), URL: u.Decrypt(c[3].String), Metadata: decodeMetadata(c[4].String), Status: c[5].String,
 		})
 	}
 	for _, c := range p[partVersion] {

@@ -29,7 +29,7 @@ const (
 
 // ScheduleAudits usually reads only the newest locations, because their ids count up, and only one if none is new. Once a
 // day it reads all: an administrator may have restored a deleted image.
-func (db *DB) ScheduleAudits(ctx context.Context, period time.Duration) error {
+func (db *Audits) ScheduleAudits(ctx context.Context, period time.Duration) error {
 	newest, err := engine.QueryRow(ctx, db.pool, "SELECT id, created_at < ? FROM image_locations ORDER BY id DESC LIMIT 1",
 		db.dialect.FormatTime(time.Now().Add(-settledLocation)))
 	if err != nil || newest == nil {
@@ -69,7 +69,7 @@ func (db *DB) ScheduleAudits(ctx context.Context, period time.Duration) error {
 }
 
 // endOfBatch returns the id of the first location after a batch, or the largest number.
-func (db *DB) endOfBatch(ctx context.Context, from int64) (to int64, err error) {
+func (db *Audits) endOfBatch(ctx context.Context, from int64) (to int64, err error) {
 	defer db.pool.Observe("schedule audits")()
 	err = db.pool.QueryRowContext(ctx, "SELECT id FROM image_locations WHERE id >= ? ORDER BY id LIMIT 1 OFFSET ?", from, scheduleBatch).Scan(&to)
 	if errors.Is(err, sql.ErrNoRows) {
@@ -80,7 +80,7 @@ func (db *DB) endOfBatch(ctx context.Context, from int64) (to int64, err error) 
 
 // scheduleBetween adds ids in [from, to). Multiples of the golden ratio, without their whole part, spread their times
 // evenly.
-func (db *DB) scheduleBetween(ctx context.Context, period time.Duration, from, to int64) error {
+func (db *Audits) scheduleBetween(ctx context.Context, period time.Duration, from, to int64) error {
 	now := db.dialect.CurrentTime()
 	recent := db.dialect.FormatTime(time.Now().Add(-min(period, recentLocation)))
 	_, err := db.runStatement(ctx, "schedule audits", db.dialect.InsertIgnore()+" glimpse_location_audits (location_id, audited)"+
@@ -91,7 +91,7 @@ func (db *DB) scheduleBetween(ctx context.Context, period time.Duration, from, t
 }
 
 // RequestAudits makes locations of an image due. An UPDATE with a subquery reads the whole table in MariaDB.
-func (db *DB) RequestAudits(ctx context.Context, imageID string, locationID int64) error {
+func (db *Audits) RequestAudits(ctx context.Context, imageID string, locationID int64) error {
 	return db.write(ctx, "request audits", func(w *writer) error {
 		ids, err := engine.QueryStrings(ctx, w, "SELECT id FROM image_locations WHERE image_id = ? AND ? IN (0, id) AND "+live, imageID, locationID)
 		w.Exec("UPDATE glimpse_location_audits SET audited = 0, claimed_until = 0 WHERE (claimed_until <= "+
@@ -105,7 +105,7 @@ const auditColumns = "SELECT l.image_id, a.location_id, a.audited, a.damaged, a.
 	" FROM glimpse_location_audits a JOIN image_locations l ON l.id = a.location_id AND l.deleted = 0"
 
 // DueAudits returns the locations whose last audit was more than a period ago.
-func (db *DB) DueAudits(ctx context.Context, node string, period time.Duration, after registry.LocationAudit, n int) ([]registry.LocationAudit, error) {
+func (db *Audits) DueAudits(ctx context.Context, node string, period time.Duration, after registry.LocationAudit, n int) ([]registry.LocationAudit, error) {
 	now := db.dialect.CurrentTime()
 	last := int64(0)
 	if !after.Last.IsZero() {
@@ -122,7 +122,7 @@ func (db *DB) DueAudits(ctx context.Context, node string, period time.Duration, 
 
 // DamagedLocations first reads the marks in two tables, through ownIndexes. In a single query, the database would
 // join all locations.
-func (db *DB) DamagedLocations(ctx context.Context, n int) (all []registry.LocationAudit, err error) {
+func (db *Audits) DamagedLocations(ctx context.Context, n int) (all []registry.LocationAudit, err error) {
 	ids, err := engine.QueryStrings(ctx, db.pool, "SELECT location_id FROM glimpse_location_audits WHERE damaged = 1 UNION SELECT location_id FROM glimpse_location WHERE bad = 1 ORDER BY location_id LIMIT ?", n)
 	if err != nil {
 		return nil, db.pool.Wrap(ctx, "damaged locations", err)
@@ -140,7 +140,7 @@ func (db *DB) DamagedLocations(ctx context.Context, n int) (all []registry.Locat
 	return all, nil
 }
 
-func (db *DB) queryAudits(ctx context.Context, op, query string, args ...any) (all []registry.LocationAudit, err error) {
+func (db *Audits) queryAudits(ctx context.Context, op, query string, args ...any) (all []registry.LocationAudit, err error) {
 	defer db.pool.Observe(op)()
 	all, err = engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.LocationAudit, error) {
 		_, count, _ := strings.Cut(c[4].String, failedAudit)
@@ -154,7 +154,7 @@ func (db *DB) queryAudits(ctx context.Context, op, query string, args ...any) (a
 }
 
 // ClaimAudit reserves the audit of a location.
-func (db *DB) ClaimAudit(ctx context.Context, a registry.LocationAudit, token string, hold time.Duration) (bool, error) {
+func (db *Audits) ClaimAudit(ctx context.Context, a registry.LocationAudit, token string, hold time.Duration) (bool, error) {
 	now := db.dialect.CurrentTime()
 	//mutate:replace TestConformance/sqlite/location_audits (claimed_until <= => (1 = 1 OR claimed_until <=
 	n, err := db.runStatement(ctx, "claim audit", "UPDATE glimpse_location_audits SET token = ?, claimed_until = "+now+" + ? WHERE location_id = ? AND audited = ? AND (claimed_until <= "+now+" OR token = ?)",
@@ -166,7 +166,7 @@ func (db *DB) ClaimAudit(ctx context.Context, a registry.LocationAudit, token st
 const failedAudit = "failed:"
 
 // PostponeAudit makes a failed audit wait.
-func (db *DB) PostponeAudit(ctx context.Context, a registry.LocationAudit, token string, wait time.Duration) error {
+func (db *Audits) PostponeAudit(ctx context.Context, a registry.LocationAudit, token string, wait time.Duration) error {
 	_, err := db.runStatement(ctx, "claim audit", "UPDATE glimpse_location_audits SET token = ?, claimed_until = "+
 		db.dialect.CurrentTime()+" + ? WHERE location_id = ? AND token = ?",
 		failedAudit+strconv.Itoa(a.Failures), wait.Microseconds(), a.LocationID, token)
@@ -174,7 +174,7 @@ func (db *DB) PostponeAudit(ctx context.Context, a registry.LocationAudit, token
 }
 
 // FinishAudit stores the result of the audit.
-func (db *DB) FinishAudit(ctx context.Context, locationID int64, token string, damaged bool) error {
+func (db *Audits) FinishAudit(ctx context.Context, locationID int64, token string, damaged bool) error {
 	_, err := db.runStatement(ctx, "finish audit", "UPDATE glimpse_location_audits SET audited = "+db.dialect.CurrentTime()+", damaged = ?, token = '', claimed_until = 0 WHERE location_id = ? AND token = ?",
 		damaged, locationID, token)
 	return err
@@ -195,7 +195,7 @@ type AuditLoad struct {
 }
 
 // MeasureAudits reads all locations. An audit is too old after the time late.
-func (db *DB) MeasureAudits(ctx context.Context, late time.Duration) (l AuditLoad, err error) {
+func (db *Audits) MeasureAudits(ctx context.Context, late time.Duration) (l AuditLoad, err error) {
 	age := db.dialect.CurrentTime() + " - a.audited"
 	var micros int64
 	err = db.pool.QueryRowContext(ctx, "SELECT COALESCE(SUM(i.size * 1e0), 0),"+

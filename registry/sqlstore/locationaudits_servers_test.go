@@ -25,7 +25,7 @@ func testScheduleOfAuditsReadsOnlyNewLocations(t *testing.T, url string) {
 	}
 	schedule := func() (scheduled int) {
 		t.Helper()
-		testkit.Must(t, db.ScheduleAudits(t.Context(), time.Hour))
+		testkit.Must(t, db.Audits.ScheduleAudits(t.Context(), time.Hour))
 		testkit.Must(t, db.pool.QueryRow("SELECT COUNT(*) FROM glimpse_location_audits").Scan(&scheduled))
 		return scheduled
 	}
@@ -36,7 +36,7 @@ func testScheduleOfAuditsReadsOnlyNewLocations(t *testing.T, url string) {
 	}
 	addLocations("id = 'public-1-0'")
 	before := dbtest.CountReads(t, db.pool)
-	testkit.Must(t, db.ScheduleAudits(t.Context(), time.Hour))
+	testkit.Must(t, db.Audits.ScheduleAudits(t.Context(), time.Hour))
 	// The server reads each of the newest 1,000 locations three or five times, depending on the plan that its statistics suggest.
 	if n := dbtest.CountReads(t, db.pool) - before; n >= 8000 {
 		t.Errorf("%d rows read, want fewer than in one scan of the locations", n)

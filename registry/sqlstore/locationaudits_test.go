@@ -12,13 +12,13 @@ import (
 )
 
 // createLocation returns the id of the location of a new image.
-func createLocation(t *testing.T, r registry.Registry, url image.Secret) (imageID string, locationID int64) {
+func createLocation(t *testing.T, r testRegistry, url image.Secret) (imageID string, locationID int64) {
 	t.Helper()
 	m := createImageAt(t, r, map[string]string{"store": "main"}, url)
 	return m.ID, m.Locations[0].ID
 }
 
-func dueAudits(t *testing.T, r registry.Registry, node string, period time.Duration) (ids []int64) {
+func dueAudits(t *testing.T, r testRegistry, node string, period time.Duration) (ids []int64) {
 	t.Helper()
 	var after registry.LocationAudit
 	for {
@@ -35,7 +35,7 @@ func dueAudits(t *testing.T, r registry.Registry, node string, period time.Durat
 }
 
 // testLocationAudits needs a registry without other locations.
-func testLocationAudits(t *testing.T, r registry.Registry) {
+func testLocationAudits(t *testing.T, r testRegistry) {
 	const none = -time.Hour // every location is due
 	var ids []int64
 	for _, url := range []image.Secret{"file:///a1", "file:///a2", "file:///a3", "file:///a4", "file:///a5"} {
@@ -128,7 +128,7 @@ func testLocationAudits(t *testing.T, r registry.Registry) {
 }
 
 // testReplaceLocation belongs to uploadTests.
-func testReplaceLocation(t *testing.T, r registry.Registry) {
+func testReplaceLocation(t *testing.T, r testRegistry) {
 	for name, uploaded := range map[string]bool{"uploaded": true, "written by Glance": false} {
 		old := image.Secret("file:///damaged-" + name)
 		var m image.Image

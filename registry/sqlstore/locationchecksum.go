@@ -14,7 +14,7 @@ import (
 // checksum, the pin and the hash count as missing, so the data gets a new cache key.
 
 // lacksCommonHash selects the images ri whose record can't contradict a computed hash of the location l.
-func (db *DB) lacksCommonHash() string {
+func (db *core) lacksCommonHash() string {
 	bytes := db.dialect.TextBytes
 	return "ri.id = l.image_id AND l.deleted = 0 AND ri.checksum <> '' AND NOT EXISTS (SELECT 1 FROM glimpse_content rc" +
 		" WHERE rc.location_id = l.id AND ri.os_hash_value <> '' AND " +
@@ -22,7 +22,7 @@ func (db *DB) lacksCommonHash() string {
 }
 
 // hasNewChecksum is a condition on the location l.
-func (db *DB) hasNewChecksum() string {
+func (db *core) hasNewChecksum() string {
 	bytes := db.dialect.TextBytes
 	return "EXISTS (SELECT 1 FROM glimpse_location_checksum r, images ri WHERE r.location_id = l.id AND " +
 		db.lacksCommonHash() + " AND " + bytes("r.checksum") + " <> " + bytes("LOWER(ri.checksum)") + ")"
@@ -45,7 +45,7 @@ func (w *writer) bindChecksum(id int64) {
 }
 
 // bindChecksums adds the checksums that are missing, such as those for the pins of earlier versions.
-func (db *DB) bindChecksums(ctx context.Context) (removed int, err error) {
+func (db *Purger) bindChecksums(ctx context.Context) (removed int, err error) {
 	query := "SELECT l.id, LOWER(ri.checksum) FROM glimpse_location p JOIN image_locations l ON l.id = p.location_id" +
 		" JOIN images ri ON " + db.lacksCommonHash() + " WHERE p.location_id > ?" +
 		andNo("glimpse_location_checksum r WHERE r.location_id = l.id") + " ORDER BY p.location_id LIMIT ?"

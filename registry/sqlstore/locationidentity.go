@@ -20,18 +20,18 @@ import (
 const bindingColumns = "l.image_id, l.value, b.identity"
 
 // currentIdentity returns "" if the location is unknown. The cells are bindingColumns.
-func (db *DB) currentIdentity(c []engine.Cell) string {
-	return image.Location{URL: db.urlCipher.decrypt(c[1].String)}.Identity(c[0].String)
+func (db *core) currentIdentity(c []engine.Cell) string {
+	return image.Location{URL: db.urlCipher.Decrypt(c[1].String)}.Identity(c[0].String)
 }
 
 // isOfOtherLocation reports whether the facts belong to a former location with the same id. The cells are bindingColumns.
-func (db *DB) isOfOtherLocation(c []engine.Cell) bool {
+func (db *core) isOfOtherLocation(c []engine.Cell) bool {
 	now, bound := db.currentIdentity(c), c[2].String
 	return now != "" && bound != "" && bound != now
 }
 
 // queryFacts returns columns of a table f with facts about a location, or nil if it has none of its own.
-func (db *DB) queryFacts(ctx context.Context, q engine.Querier, columns, table string, locationID int64) ([]engine.Cell, error) {
+func (db *core) queryFacts(ctx context.Context, q engine.Querier, columns, table string, locationID int64) ([]engine.Cell, error) {
 	where := "f.location_id = ?"
 	//mutate:false TestNewChecksumEndsPinAndHash
 	if table != "glimpse_location_node" { // a replaced file stays on its node
@@ -71,7 +71,7 @@ func (w *writer) bindLocation(id int64, identity string) {
 }
 
 // bindLocations binds all facts. It removes those of other locations, or that contradict the image.
-func (db *DB) bindLocations(ctx context.Context) (removed int, err error) {
+func (db *Purger) bindLocations(ctx context.Context) (removed int, err error) {
 	for after := int64(0); ; {
 		last, unbound, wrong, err := db.findUnbound(ctx, after)
 		if err != nil || last == after {
@@ -103,7 +103,7 @@ func (db *DB) bindLocations(ctx context.Context) (removed int, err error) {
 
 // findUnbound reads a batch of locations: the last id, the ids and identities of new ones, and the ids with wrong
 // facts.
-func (db *DB) findUnbound(ctx context.Context, after int64) (last int64, unbound []any, wrong []int64, err error) {
+func (db *Purger) findUnbound(ctx context.Context, after int64) (last int64, unbound []any, wrong []int64, err error) {
 	defer db.pool.Observe("unbound locations")()
 	last = after
 	for c, err := range engine.ReadRows(ctx, db.pool, "SELECT "+bindingColumns+", l.id,"+

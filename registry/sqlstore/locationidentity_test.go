@@ -26,7 +26,7 @@ func reuseLocation(t *testing.T, db *DB, old image.Image, hash string) image.Ima
 	if _, err := db.pool.Exec("INSERT INTO image_locations (id, image_id, value, meta_data, status, created_at, updated_at, deleted) VALUES (?, 'new', 'file:///new', '{}', 'active', '2026-01-01 00:00:00', '2026-01-01 00:00:00', 0)", old.Locations[0].ID); err != nil {
 		t.Fatal(err)
 	}
-	m, err := db.Get(t.Context(), "new")
+	m, err := db.Images.Get(t.Context(), "new")
 	testkit.Must(t, err)
 	return m
 }
@@ -34,9 +34,9 @@ func reuseLocation(t *testing.T, db *DB, old image.Image, hash string) image.Ima
 // facts returns the names of the facts that are known about a location.
 func facts(t *testing.T, db *DB, id int64) string {
 	t.Helper()
-	_, pinned, perr := db.LoadPin(t.Context(), id)
-	_, hashed, herr := db.VerifiedContent(t.Context(), id)
-	node, nerr := db.Holder(t.Context(), id)
+	_, pinned, perr := db.Hashes.LoadPin(t.Context(), id)
+	_, hashed, herr := db.Hashes.VerifiedContent(t.Context(), id)
+	node, nerr := db.Inventory.Holder(t.Context(), id)
 	if perr != nil || herr != nil || nerr != nil {
 		t.Fatal(perr, herr, nerr)
 	}
@@ -52,7 +52,7 @@ func facts(t *testing.T, db *DB, id int64) string {
 func TestFactsBelongToOneLocation(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
-		old := dbtest.Upload(t, db, "old", "key")
+		old := dbtest.Upload(t, db.Registry, "old", "key")
 		id := old.Locations[0].ID
 		if got := facts(t, db, id); len(strings.Fields(got)) != 3 {
 			t.Fatalf("known about the old location: %s", got)
@@ -62,10 +62,10 @@ func TestFactsBelongToOneLocation(t *testing.T) {
 			t.Errorf("the new location has the facts of the old one: %s", got)
 		}
 		late := registry.Pin{LocationID: id, Size: 1, Validator: "old", Identity: old.Locations[0].Identity(old.ID)}
-		if _, err := db.SavePin(t.Context(), late); image.KindOf(err) != image.NotFound {
+		if _, err := db.Hashes.SavePin(t.Context(), late); image.KindOf(err) != image.NotFound {
 			t.Errorf("a node that still has the old record pins the new location: %v", err)
 		}
-		if p, err := db.SavePin(t.Context(), registry.Pin{LocationID: id, Size: 1, Validator: "new", Identity: now.Locations[0].Identity(now.ID)}); err != nil || p.Validator != "new" {
+		if p, err := db.Hashes.SavePin(t.Context(), registry.Pin{LocationID: id, Size: 1, Validator: "new", Identity: now.Locations[0].Identity(now.ID)}); err != nil || p.Validator != "new" {
 			t.Errorf("%+v %v", p, err)
 		}
 		if got := facts(t, db, id); got != "pin" {
@@ -77,13 +77,13 @@ func TestFactsBelongToOneLocation(t *testing.T) {
 // A Glance can change the credentials in a URL, and the name of the server.
 func TestFactsStayAfterChangeOfCredentials(t *testing.T) {
 	db := openSyncedDB(t, Config{URL: "sqlite:" + t.TempDir() + "/db", EncryptionKey: "0123456789abcdef"})
-	m := dbtest.Upload(t, db, "old", "key")
-	m, err := db.Update(t.Context(), m.ID, func(m *image.Image) error { m.Locations[0].URL = "s3://A:B@former/images/old"; return nil })
+	m := dbtest.Upload(t, db.Registry, "old", "key")
+	m, err := db.Images.Update(t.Context(), m.ID, func(m *image.Image) error { m.Locations[0].URL = "s3://A:B@former/images/old"; return nil })
 	testkit.Must(t, err)
-	if _, err := db.SavePin(t.Context(), registry.Pin{LocationID: m.Locations[0].ID, Size: 1}); err != nil {
+	if _, err := db.Hashes.SavePin(t.Context(), registry.Pin{LocationID: m.Locations[0].ID, Size: 1}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := db.Update(t.Context(), m.ID, func(m *image.Image) error { m.Locations[0].URL = "s3+https://C:D/E@s3/images/old"; return nil }); err != nil {
+	if _, err := db.Images.Update(t.Context(), m.ID, func(m *image.Image) error { m.Locations[0].URL = "s3+https://C:D/E@s3/images/old"; return nil }); err != nil {
 		t.Fatal(err)
 	}
 	if got := facts(t, db, m.Locations[0].ID); got != "pin" {
@@ -99,14 +99,14 @@ func TestFactsOfEarlierVersionsStay(t *testing.T) {
 			want int    // facts
 		}{"upgraded": {want: 3}, "reused id": {hash: "other", want: 0}} {
 			db := openSyncedDB(t, Config{URL: url})
-			m := dbtest.Upload(t, db, strings.ReplaceAll(name, " ", "-"), "key")
+			m := dbtest.Upload(t, db.Registry, strings.ReplaceAll(name, " ", "-"), "key")
 			if _, err := db.pool.Exec("DELETE FROM glimpse_location_identity"); err != nil {
 				t.Fatal(err)
 			}
 			if c.hash != "" {
 				m = reuseLocation(t, db, m, c.hash)
 			}
-			if _, err := db.bindLocations(t.Context()); err != nil {
+			if _, err := db.Purger.bindLocations(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			if got := facts(t, db, m.Locations[0].ID); len(strings.Fields(got)) != c.want {

@@ -11,7 +11,7 @@ import (
 )
 
 var locationTests = testGroup{
-	"URLs with a prefix are found, newest first": func(t *testing.T, r registry.Registry) {
+	"URLs with a prefix are found, newest first": func(t *testing.T, r testRegistry) {
 		createImageAt(t, r, nil, "file:///b%c/d_e/1", "file:///b%c/dxe/other", "s3://b%c/d_e/x")
 		gone := createImageAt(t, r, nil, "file:///b%c/d_e/deleted")
 		createImageAt(t, r, nil, "filesystem:///b%c/d_e/2", "file:///B%C/D_E/capitals", "file:///b%c/d_e/3")
@@ -43,7 +43,7 @@ var locationTests = testGroup{
 			t.Errorf("a node with one image: %d URLs, %v", len(got), err)
 		}
 	},
-	"the stores of all locations are found": func(t *testing.T, r registry.Registry) {
+	"the stores of all locations are found": func(t *testing.T, r testRegistry) {
 		createImageAt(t, r, map[string]string{"store": "zebra"}, "s3://x/1", "s3://x/2")
 		createImageAt(t, r, map[string]string{"store": "Ceph", "other": "x"}, "rbd://x/1")
 		createImageAt(t, r, nil, "http://x/1")
@@ -54,7 +54,7 @@ var locationTests = testGroup{
 			t.Error(got, err)
 		}
 	},
-	"only a known setting has a value": func(t *testing.T, r registry.Registry) {
+	"only a known setting has a value": func(t *testing.T, r testRegistry) {
 		if got, err := r.GetSetting(t.Context(), "known"); got != "" || err != nil {
 			t.Errorf("before it is stored: %q %v", got, err)
 		}

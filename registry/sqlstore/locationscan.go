@@ -14,6 +14,7 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/engine"
+	"glimpse/registry/sqlstore/internal/urlcipher"
 )
 
 // Before each deletion of an object, a search reads all locations, because their URLs have no index. Services that delete many
@@ -81,7 +82,7 @@ func usesSharedScan(ctx context.Context) bool {
 }
 
 // prepareScan makes a shared scan if many deletions need one. It runs before their transactions, which hold a connection and locks.
-func (db *DB) prepareScan(ctx context.Context) error {
+func (db *Deletions) prepareScan(ctx context.Context) error {
 	s, recorded := &db.scans, registry.DeletionsBefore(ctx)
 	isDue := func() bool {
 		scan := s.valid()
@@ -112,7 +113,7 @@ func (db *DB) prepareScan(ctx context.Context) error {
 }
 
 // scanLocations also reads the rows that are not committed yet: they have their ids already.
-func (db *DB) scanLocations(ctx context.Context, which engine.Clause) (*locationScan, error) {
+func (db *Deletions) scanLocations(ctx context.Context, which engine.Clause) (*locationScan, error) {
 	defer db.pool.Observe("scan locations")()
 	began := time.Now()
 	//mutate:replace TestSharedScanSeesUncommittedLocation LevelReadUncommitted => LevelReadCommitted
@@ -135,10 +136,10 @@ func (db *DB) scanLocations(ctx context.Context, which engine.Clause) (*location
 		if err != nil {
 			return nil, err
 		}
-		url := db.urlCipher.decrypt(c[1].String)
+		url := db.urlCipher.Decrypt(c[1].String)
 		//mutate:replace TestSharedScanFindsLaterLocations url == reservedURL || =>
-		//mutate:replace TestSharedScanKeepsDataOfUndecryptableLocation isEncrypted(url) => false
-		if url == reservedURL || isEncrypted(url) && c[2].Bool() {
+		//mutate:replace TestSharedScanKeepsDataOfUndecryptableLocation urlcipher.IsEncrypted(url) => false
+		if url == reservedURL || urlcipher.IsEncrypted(url) && c[2].Bool() {
 			scan.open = append(scan.open, c[0].Int())
 			continue
 		}

@@ -20,7 +20,7 @@ func shareScan(t *testing.T, db *DB) context.Context {
 	t.Helper()
 	ctx := registry.WithBulkDeletion(t.Context())
 	for range ownScans + 1 {
-		_, err := db.IsReferenced(ctx, image.LocationIn("main", scannedObject))
+		_, err := db.Deletions.IsReferenced(ctx, image.LocationIn("main", scannedObject))
 		testkit.Must(t, err)
 	}
 	scan := db.scans.current.Load()
@@ -33,7 +33,7 @@ func shareScan(t *testing.T, db *DB) context.Context {
 
 func checkReferenced(ctx context.Context, t *testing.T, db *DB, url image.Secret, want bool) {
 	t.Helper()
-	if is, err := db.IsReferenced(ctx, image.LocationIn("main", url)); err != nil || is != want {
+	if is, err := db.Deletions.IsReferenced(ctx, image.LocationIn("main", url)); err != nil || is != want {
 		t.Errorf("%s is in use: %t, want %t: %v", url.Reveal(), is, want, err)
 	}
 }
@@ -102,7 +102,7 @@ func TestSharedScanEndsWithItsTable(t *testing.T) {
 
 func TestSharedScanKeepsDataOfUndecryptableLocation(t *testing.T) {
 	url := "sqlite:" + filepath.Join(dbtest.MemoryDir(t), "x.db")
-	_, err := openSyncedDB(t, Config{URL: url, EncryptionKey: dbtest.Key}).Create(t.Context(), newImageAt("rbd://f/images/x/snap"))
+	_, err := openSyncedDB(t, Config{URL: url, EncryptionKey: dbtest.Key}).Images.Create(t.Context(), newImageAt("rbd://f/images/x/snap"))
 	testkit.Must(t, err)
 	db := openWithLocations(t, url)
 	checkReferenced(shareScan(t, db), t, db, scannedObject, true)

@@ -28,18 +28,18 @@ func testChangeOfOtherServerIsNotLost(t *testing.T, dsns []string) {
 	for round := range 10 {
 		m := dbtest.NewQueuedImage()
 		m.Properties = map[string]string{"writers": ""}
-		id := dbtest.CreateImage(t, a, m).ID
+		id := dbtest.CreateImage(t, a.Registry, m).ID
 		hasVersion := round%2 == 0
 		if !hasVersion { // like an image of Glance
 			_, err := a.runStatement(t.Context(), "test", "DELETE FROM glimpse_image_version WHERE image_id = ?", id)
 			testkit.Must(t, err)
 		}
 		changeOnOtherServer := sync.OnceFunc(func() {
-			_, err := b.Update(t.Context(), id, func(m *image.Image) error { m.Properties["writers"] += "b"; return nil })
+			_, err := b.Images.Update(t.Context(), id, func(m *image.Image) error { m.Properties["writers"] += "b"; return nil })
 			testkit.Must(t, err)
-			testkit.WaitUntil(t, "the change has arrived", func() bool { return dbtest.GetImage(t, a, id).Properties["writers"] == "b" })
+			testkit.WaitUntil(t, "the change has arrived", func() bool { return dbtest.GetImage(t, a.Registry, id).Properties["writers"] == "b" })
 		})
-		got, err := a.Update(t.Context(), id, func(m *image.Image) error {
+		got, err := a.Images.Update(t.Context(), id, func(m *image.Image) error {
 			changeOnOtherServer()
 			m.Properties["writers"] += "a"
 			return nil
@@ -58,25 +58,25 @@ func TestDefinitionOfOtherServerIsNotLostOnGalera(t *testing.T) {
 // A change of a definition leaves the row of its namespace as it was.
 func testDefinitionOfOtherServerIsNotLost(t *testing.T, dsns []string) {
 	a, b := openSyncedDB(t, Config{URL: dsns[0]}), openDB(t, Config{URL: dsns[1]})
-	created, err := a.CreateNamespace(t.Context(), metadef.Namespace{Name: "shared", Objects: []metadef.Object{{Name: "writers", Description: new(string)}}})
+	created, err := a.Metadefs.CreateNamespace(t.Context(), metadef.Namespace{Name: "shared", Objects: []metadef.Object{{Name: "writers", Description: new(string)}}})
 	testkit.Must(t, err)
 	addWriter := func(n *metadef.Namespace, writer string) {
 		writers := *n.Objects[0].Description + writer
 		n.Objects[0].Description = &writers
 	}
 	changeOnOtherServer := sync.OnceFunc(func() {
-		_, err := b.UpdateNamespace(t.Context(), created.Name, registry.MetadefObjects, func(n *metadef.Namespace) error {
+		_, err := b.Metadefs.UpdateNamespace(t.Context(), created.Name, registry.MetadefObjects, func(n *metadef.Namespace) error {
 			addWriter(n, "b")
 			return nil
 		})
 		testkit.Must(t, err)
 		testkit.WaitUntil(t, "the change has arrived", func() bool {
-			n, err := a.Namespace(t.Context(), created.Name, registry.MetadefObjects)
+			n, err := a.Metadefs.Namespace(t.Context(), created.Name, registry.MetadefObjects)
 			testkit.Must(t, err)
 			return *n.Objects[0].Description == "b"
 		})
 	})
-	got, err := a.UpdateNamespace(t.Context(), created.Name, registry.MetadefObjects, func(n *metadef.Namespace) error {
+	got, err := a.Metadefs.UpdateNamespace(t.Context(), created.Name, registry.MetadefObjects, func(n *metadef.Namespace) error {
 		changeOnOtherServer()
 		addWriter(n, "a")
 		return nil
@@ -98,11 +98,11 @@ func TestOnlyOneUploadGetsNameOnGalera(t *testing.T) {
 func testOnlyOneUploadGetsName(t *testing.T, dsns []string) {
 	servers := []*DB{openSyncedDB(t, Config{URL: dsns[0]}), openDB(t, Config{URL: dsns[1]})}
 	for range 30 {
-		id := activeImage(t, servers[0], "file:///first/"+engine.NewToken()).ID
+		id := activeImage(t, servers[0].Registry, "file:///first/"+engine.NewToken()).ID
 		name := registry.PublicName{URL: image.Secret("file:///second/" + id)}
 		var tokens []string
 		for _, db := range servers {
-			up, err := db.BeginCopy(t.Context(), id, "second", "node")
+			up, err := db.Uploads.BeginCopy(t.Context(), id, "second", "node")
 			testkit.Must(t, err)
 			tokens = append(tokens, up.Token)
 		}
@@ -110,7 +110,7 @@ func testOnlyOneUploadGetsName(t *testing.T, dsns []string) {
 		var claims sync.WaitGroup
 		for i, db := range servers {
 			claims.Go(func() {
-				if err := db.ClaimName(t.Context(), tokens[i], name); err == nil {
+				if err := db.Uploads.ClaimName(t.Context(), tokens[i], name); err == nil {
 					granted.Add(1)
 				} else if !errors.Is(err, registry.ErrNameInUse) {
 					t.Error(err)

@@ -33,7 +33,7 @@ type Records struct {
 }
 
 // CheckRecords compares the database with the trace of an earlier check, and changes nothing.
-func (db *DB) CheckRecords(ctx context.Context, last Trace) (Records, error) {
+func (db *Settings) CheckRecords(ctx context.Context, last Trace) (Records, error) {
 	defer db.pool.Observe("check records")()
 	c, err := engine.QueryRow(ctx, db.pool, "SELECT (SELECT value FROM glimpse_setting WHERE name = 'secret'),"+
 		" (SELECT value FROM glimpse_setting WHERE name = ?), (SELECT MIN(created_at) FROM images),"+
@@ -66,7 +66,7 @@ func (db *DB) CheckRecords(ctx context.Context, last Trace) (Records, error) {
 }
 
 // checkTables explains a failed query. While a dump is loaded, only one table is missing at a time.
-func (db *DB) checkTables(ctx context.Context, last Trace, cause error) (Records, error) {
+func (db *Settings) checkTables(ctx context.Context, last Trace, cause error) (Records, error) {
 	if image.KindOf(cause) == image.Unavailable {
 		return Records{}, cause
 	}
@@ -78,7 +78,7 @@ func (db *DB) checkTables(ctx context.Context, last Trace, cause error) (Records
 }
 
 // ShareRecords stores the beginning or the end of a loss, for the nodes and commands that have no trace.
-func (db *DB) ShareRecords(ctx context.Context, r Records) (err error) {
+func (db *Settings) ShareRecords(ctx context.Context, r Records) (err error) {
 	switch r.setting {
 	case "":
 	case lossSettled:
@@ -90,7 +90,7 @@ func (db *DB) ShareRecords(ctx context.Context, r Records) (err error) {
 }
 
 // AcceptLoss declares that this database lacks no records of an earlier one.
-func (db *DB) AcceptLoss(ctx context.Context) error {
+func (db *Settings) AcceptLoss(ctx context.Context) error {
 	_, err := db.runStatement(ctx, "accept loss", "INSERT INTO glimpse_setting (name, value) VALUES (?, ?)"+
 		db.dialect.OnDuplicateKey("name", "value = ?"), lossSetting, lossSettled, lossSettled)
 	return err

@@ -15,11 +15,11 @@ func TestOnlyLostRecordsCountAsGone(t *testing.T) {
 			defer db.Close()
 			expect := func(when string, last Trace, gone bool) Trace {
 				t.Helper()
-				r, err := db.CheckRecords(t.Context(), last)
+				r, err := db.Settings.CheckRecords(t.Context(), last)
 				if err != nil || r.AreGone != gone {
 					t.Fatalf("%s: %+v, %v", when, r, err)
 				}
-				testkit.Must(t, db.ShareRecords(t.Context(), r))
+				testkit.Must(t, db.Settings.ShareRecords(t.Context(), r))
 				return r.Trace
 			}
 			exec := func(statement string) { t.Helper(); dbtest.ExecAll(t, db.pool, statement) }
@@ -57,11 +57,11 @@ func TestOnlyLostRecordsCountAsGone(t *testing.T) {
 
 			begin("c")
 			expect("a second loss", used, true)
-			testkit.Must(t, db.AcceptLoss(t.Context()))
+			testkit.Must(t, db.Settings.AcceptLoss(t.Context()))
 			expect("a deliberate new start", used, false)
 
 			exec("ALTER TABLE images RENAME TO other_images")
-			if r, err := db.CheckRecords(t.Context(), used); err == nil || r.AreGone {
+			if r, err := db.Settings.CheckRecords(t.Context(), used); err == nil || r.AreGone {
 				t.Errorf("while a dump replaces a table: %+v, %v", r, err)
 			}
 			exec("DROP TABLE glimpse_setting")

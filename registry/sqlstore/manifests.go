@@ -11,7 +11,9 @@ import (
 )
 
 // VerifiedContent returns the hash of a location's data if Glimpse has calculated it.
-func (db *DB) VerifiedContent(ctx context.Context, locationID int64) (v registry.VerifiedContent, ok bool, err error) {
+func (db *Hashes) VerifiedContent(
+	ctx context.Context, locationID int64,
+) (v registry.VerifiedContent, ok bool, err error) {
 	defer db.pool.Observe("content")()
 	c, err := db.queryFacts(ctx, db.pool, "f.algo, f.hash, f.size, f.content_key", "glimpse_content", locationID)
 	if err != nil || c == nil {
@@ -21,7 +23,7 @@ func (db *DB) VerifiedContent(ctx context.Context, locationID int64) (v registry
 }
 
 // SaveContent stores the hash and the manifest of a location's data.
-func (db *DB) SaveContent(ctx context.Context, c registry.VerifiedContent, segments [][]byte) error {
+func (db *Hashes) SaveContent(ctx context.Context, c registry.VerifiedContent, segments [][]byte) error {
 	if err := checkActivation(registry.Activation{HashAlgo: c.Algo, HashValue: c.Hash, Key: c.Key}); err != nil {
 		return err
 	}
@@ -49,7 +51,7 @@ func (w *writer) insertManifest(key string, segments [][]byte) {
 }
 
 // ManifestSegment returns one part of a manifest.
-func (db *DB) ManifestSegment(ctx context.Context, key string, seg int) (b []byte, ok bool, err error) {
+func (db *Hashes) ManifestSegment(ctx context.Context, key string, seg int) (b []byte, ok bool, err error) {
 	defer db.pool.Observe("segment")()
 	err = db.pool.QueryRowContext(ctx, "SELECT data FROM glimpse_manifest WHERE content_key = ? AND segment = ?", key, seg).Scan(&b)
 	if err != nil {
@@ -59,7 +61,7 @@ func (db *DB) ManifestSegment(ctx context.Context, key string, seg int) (b []byt
 }
 
 // Holder returns the only node that can read the object of a location.
-func (db *DB) Holder(ctx context.Context, locationID int64) (node string, err error) {
+func (db *Inventory) Holder(ctx context.Context, locationID int64) (node string, err error) {
 	defer db.pool.Observe("holder")()
 	c, err := db.queryFacts(ctx, db.pool, "f.node", "glimpse_location_node", locationID)
 	if err != nil || c == nil {
@@ -69,13 +71,13 @@ func (db *DB) Holder(ctx context.Context, locationID int64) (node string, err er
 }
 
 // LoadPin returns the pinned version of a location's object.
-func (db *DB) LoadPin(ctx context.Context, locationID int64) (p registry.Pin, ok bool, err error) {
+func (db *Hashes) LoadPin(ctx context.Context, locationID int64) (p registry.Pin, ok bool, err error) {
 	defer db.pool.Observe("pinned")()
 	p, ok, err = db.queryPin(ctx, db.pool, locationID)
 	return p, ok, db.pool.Wrap(ctx, "pinned", err)
 }
 
-func (db *DB) queryPin(ctx context.Context, q engine.Querier, locationID int64) (p registry.Pin, ok bool, err error) {
+func (db *core) queryPin(ctx context.Context, q engine.Querier, locationID int64) (p registry.Pin, ok bool, err error) {
 	c, err := db.queryFacts(ctx, q, "f.size, f.validator, f.bad", "glimpse_location", locationID)
 	if err != nil || c == nil {
 		return p, false, err
@@ -84,7 +86,7 @@ func (db *DB) queryPin(ctx context.Context, q engine.Querier, locationID int64) 
 }
 
 // SavePin stores p unless the location already has a pin.
-func (db *DB) SavePin(ctx context.Context, p registry.Pin) (stored registry.Pin, err error) {
+func (db *Hashes) SavePin(ctx context.Context, p registry.Pin) (stored registry.Pin, err error) {
 	if err := registry.CheckText("Validator", p.Validator, 1024); err != nil {
 		return stored, err
 	}
@@ -106,7 +108,7 @@ func (w *writer) insertPin(p registry.Pin) {
 }
 
 // MarkCorrupt sets Corrupt. It returns NotFound if the location has no pin.
-func (db *DB) MarkCorrupt(ctx context.Context, locationID int64) error {
+func (db *Hashes) MarkCorrupt(ctx context.Context, locationID int64) error {
 	return db.write(ctx, "mark bad", func(w *writer) error {
 		w.bindLocation(locationID, "")
 		if w.Exec("UPDATE glimpse_location SET bad = ? WHERE location_id = ?", true, locationID) == 0 {
@@ -117,7 +119,7 @@ func (db *DB) MarkCorrupt(ctx context.Context, locationID int64) error {
 }
 
 // ReplacePin stores p instead of the pin of the location.
-func (db *DB) ReplacePin(ctx context.Context, p registry.Pin) error {
+func (db *Hashes) ReplacePin(ctx context.Context, p registry.Pin) error {
 	if err := registry.CheckText("Validator", p.Validator, 1024); err != nil {
 		return err
 	}
@@ -134,7 +136,7 @@ func (db *DB) ReplacePin(ctx context.Context, p registry.Pin) error {
 }
 
 // InitSetting stores the value unless the setting exists. It returns the stored value.
-func (db *DB) InitSetting(ctx context.Context, name, value string) (stored string, err error) {
+func (db *Settings) InitSetting(ctx context.Context, name, value string) (stored string, err error) {
 	if err := cmp.Or(registry.CheckText("Setting", name, 255), registry.CheckText("Setting", value, 65535)); err != nil {
 		return "", err
 	}
@@ -151,7 +153,7 @@ func (db *DB) InitSetting(ctx context.Context, name, value string) (stored strin
 }
 
 // GetSetting returns the stored value, or "".
-func (db *DB) GetSetting(ctx context.Context, name string) (value string, err error) {
+func (db *Settings) GetSetting(ctx context.Context, name string) (value string, err error) {
 	defer db.pool.Observe("known setting")()
 	err = db.pool.QueryRowContext(ctx, "SELECT value FROM glimpse_setting WHERE name = ?", name).Scan(&value)
 	return value, db.pool.IgnoreNoRows(ctx, "known setting", err)

@@ -14,7 +14,7 @@ import (
 )
 
 var manifestTests = testGroup{
-	"an unknown location has no data": func(t *testing.T, r registry.Registry) {
+	"an unknown location has no data": func(t *testing.T, r testRegistry) {
 		if _, ok, err := r.VerifiedContent(t.Context(), 1001); ok || err != nil {
 			t.Error(ok, err)
 		}
@@ -28,7 +28,7 @@ var manifestTests = testGroup{
 			t.Error(ok, err)
 		}
 	},
-	"late hashes are stored if they fit": func(t *testing.T, r registry.Registry) {
+	"late hashes are stored if they fit": func(t *testing.T, r testRegistry) {
 		a, b := createImageAt(t, r, nil, "file:///a"), createImageAt(t, r, nil, "file:///b")
 		for _, m := range []image.Image{a, b} {
 			_, err := r.SavePin(t.Context(), registry.Pin{LocationID: m.Locations[0].ID, Size: 7, Validator: "v"})
@@ -94,7 +94,7 @@ var manifestTests = testGroup{
 			t.Error(ok, err)
 		}
 	},
-	"a hash and its manifest are stored": func(t *testing.T, r registry.Registry) {
+	"a hash and its manifest are stored": func(t *testing.T, r testRegistry) {
 		c := registry.VerifiedContent{LocationID: 1002, Algo: "sha256", Hash: "h", Size: 7, Key: "k"}
 		big := bytes.Repeat([]byte{0, '\'', '\\', 255}, 17000)                  // about a full segment
 		testkit.Must(t, r.SaveContent(t.Context(), c, [][]byte{{1, 2, 3}, {}})) // the second call must replace it
@@ -121,7 +121,7 @@ var manifestTests = testGroup{
 			t.Error(got, err)
 		}
 	},
-	"the first pin of a location is kept": func(t *testing.T, r registry.Registry) {
+	"the first pin of a location is kept": func(t *testing.T, r testRegistry) {
 		first := registry.Pin{LocationID: 1003, Size: 1, Validator: "\"e1\""}
 		got, err := r.SavePin(t.Context(), first)
 		if err != nil || got != first {
@@ -132,7 +132,7 @@ var manifestTests = testGroup{
 			t.Error(got, err)
 		}
 	},
-	"concurrent pins have one result": func(t *testing.T, r registry.Registry) {
+	"concurrent pins have one result": func(t *testing.T, r testRegistry) {
 		var wg sync.WaitGroup
 		var all [6]registry.Pin
 		for i := range all {
@@ -150,7 +150,7 @@ var manifestTests = testGroup{
 			}
 		}
 	},
-	"a location can be marked as corrupt": func(t *testing.T, r registry.Registry) {
+	"a location can be marked as corrupt": func(t *testing.T, r testRegistry) {
 		checkKind(t, r.MarkCorrupt(t.Context(), 1005), image.NotFound)
 		_, err := r.SavePin(t.Context(), registry.Pin{LocationID: 1005, Size: 1})
 		testkit.Must(t, err)
@@ -167,7 +167,7 @@ var manifestTests = testGroup{
 			}
 		}
 	},
-	"the first value of a setting is kept": func(t *testing.T, r registry.Registry) {
+	"the first value of a setting is kept": func(t *testing.T, r testRegistry) {
 		for _, value := range []string{"one", "two"} {
 			got, err := r.InitSetting(t.Context(), "s", value)
 			if err != nil || got != "one" {
@@ -175,7 +175,7 @@ var manifestTests = testGroup{
 			}
 		}
 	},
-	"concurrent settings have one result": func(t *testing.T, r registry.Registry) {
+	"concurrent settings have one result": func(t *testing.T, r testRegistry) {
 		var wg sync.WaitGroup
 		var all [6]string
 		for i := range all {
@@ -193,7 +193,7 @@ var manifestTests = testGroup{
 			}
 		}
 	},
-	"names of settings are case-sensitive": func(t *testing.T, r registry.Registry) {
+	"names of settings are case-sensitive": func(t *testing.T, r testRegistry) {
 		for _, name := range []string{"case", "CASE"} {
 			got, err := r.InitSetting(t.Context(), name, name)
 			if err != nil || got != name {
@@ -201,7 +201,7 @@ var manifestTests = testGroup{
 			}
 		}
 	},
-	"an invalid setting is refused": func(t *testing.T, r registry.Registry) {
+	"an invalid setting is refused": func(t *testing.T, r testRegistry) {
 		_, err := r.InitSetting(t.Context(), "bad", "🚀")
 		if image.KindOf(err) != image.Invalid {
 			t.Error(err)

@@ -14,7 +14,7 @@ const (
 )
 
 // Members returns the members of an image, the oldest first.
-func (db *DB) Members(ctx context.Context, imageID string) ([]image.Member, error) {
+func (db *Images) Members(ctx context.Context, imageID string) ([]image.Member, error) {
 	defer db.pool.Observe("members")()
 	if registry.CheckText("id", imageID, engine.IDLength) != nil {
 		return nil, nil
@@ -24,7 +24,7 @@ func (db *DB) Members(ctx context.Context, imageID string) ([]image.Member, erro
 }
 
 // Member returns one member.
-func (db *DB) Member(ctx context.Context, imageID, project string) (image.Member, error) {
+func (db *Images) Member(ctx context.Context, imageID, project string) (image.Member, error) {
 	defer db.pool.Observe("member")()
 	m, err := queryMember(ctx, db.pool, imageID, project)
 	return m, db.pool.Wrap(ctx, "member", err)
@@ -54,7 +54,7 @@ func queryMembers(ctx context.Context, q engine.Querier, query string, args ...a
 }
 
 // AddMember shares the image. A former member gets its old row: (image, member, deleted_at) is unique.
-func (db *DB) AddMember(ctx context.Context, imageID, project string, limit int) (image.Member, error) {
+func (db *Images) AddMember(ctx context.Context, imageID, project string, limit int) (image.Member, error) {
 	if err := registry.CheckText("Member", project, 255); err != nil {
 		return image.Member{}, err
 	}
@@ -79,7 +79,7 @@ func (db *DB) AddMember(ctx context.Context, imageID, project string, limit int)
 }
 
 // SetMemberStatus stores the response of the other project.
-func (db *DB) SetMemberStatus(ctx context.Context, imageID, project string, s image.MemberStatus) (image.Member, error) {
+func (db *Images) SetMemberStatus(ctx context.Context, imageID, project string, s image.MemberStatus) (image.Member, error) {
 	if s != image.MemberPending && s != image.MemberAccepted && s != image.MemberRejected {
 		return image.Member{}, image.Errorf(image.Invalid, "%q is not a status of a member.", s)
 	}
@@ -90,7 +90,7 @@ func (db *DB) SetMemberStatus(ctx context.Context, imageID, project string, s im
 }
 
 // RemoveMember stops sharing the image with a project.
-func (db *DB) RemoveMember(ctx context.Context, imageID, project string) error {
+func (db *Images) RemoveMember(ctx context.Context, imageID, project string) error {
 	_, err := db.changeMember(ctx, "remove member", "delete", imageID, func(w *writer, id string) (image.Member, error) {
 		m, err := queryMember(ctx, w, id, project)
 		if err == nil {
@@ -102,7 +102,7 @@ func (db *DB) RemoveMember(ctx context.Context, imageID, project string) error {
 }
 
 // changeMember calls fn while the image is locked. It increments the version, because caches must forget the record.
-func (db *DB) changeMember(ctx context.Context, op, change, imageID string, fn func(w *writer, id string) (image.Member, error)) (m image.Member, err error) {
+func (db *Images) changeMember(ctx context.Context, op, change, imageID string, fn func(w *writer, id string) (image.Member, error)) (m image.Member, err error) {
 	err = db.write(ctx, op, func(w *writer) error {
 		id, err := w.lockRow(imageID)
 		if err != nil {

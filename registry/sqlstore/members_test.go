@@ -6,13 +6,12 @@ import (
 	"uuid"
 
 	"glimpse/bench/testkit"
-	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 var memberTests = testGroup{
-	"a member can accept and reject": func(t *testing.T, r registry.Registry) {
+	"a member can accept and reject": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		got, err := r.AddMember(t.Context(), m.ID, "p2", 128)
 		testkit.Must(t, err)
@@ -36,7 +35,7 @@ var memberTests = testGroup{
 		_, err = r.SetMemberStatus(t.Context(), m.ID, "p2", image.MemberAccepted)
 		checkKind(t, err, image.NotFound)
 	},
-	"members are listed oldest first": func(t *testing.T, r registry.Registry) {
+	"members are listed oldest first": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		for _, p := range []string{"z", "a", "m"} {
 			_, err := r.AddMember(t.Context(), m.ID, p, -1)
@@ -49,7 +48,7 @@ var memberTests = testGroup{
 			t.Errorf("got %v", all)
 		}
 	},
-	"the quota limits the members": func(t *testing.T, r registry.Registry) {
+	"the quota limits the members": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		_, err := r.AddMember(t.Context(), m.ID, "p2", 0)
 		checkKind(t, err, image.TooLarge)
@@ -63,7 +62,7 @@ var memberTests = testGroup{
 		_, err = r.AddMember(t.Context(), m.ID, "p3", 1)
 		testkit.Must(t, err)
 	},
-	"the quota limits concurrent calls": func(t *testing.T, r registry.Registry) {
+	"the quota limits concurrent calls": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		var wg sync.WaitGroup
 		for range 6 {
@@ -81,7 +80,7 @@ var memberTests = testGroup{
 			t.Errorf("%d members", len(all))
 		}
 	},
-	"a removed member can be added again": func(t *testing.T, r registry.Registry) {
+	"a removed member can be added again": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		for range 4 {
 			_, err := r.AddMember(t.Context(), m.ID, "p2", -1)
@@ -100,7 +99,7 @@ var memberTests = testGroup{
 			testkit.Must(t, r.RemoveMember(t.Context(), m.ID, "p2"))
 		}
 	},
-	"a missing image has no members": func(t *testing.T, r registry.Registry) {
+	"a missing image has no members": func(t *testing.T, r testRegistry) {
 		id := uuid.New().String()
 		_, err := r.AddMember(t.Context(), id, "p2", -1)
 		checkKind(t, err, image.NotFound)
@@ -110,7 +109,7 @@ var memberTests = testGroup{
 			t.Error(all, err)
 		}
 	},
-	"members are deleted with their image": func(t *testing.T, r registry.Registry) {
+	"members are deleted with their image": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		_, err := r.AddMember(t.Context(), m.ID, "p2", -1)
 		testkit.Must(t, err)
@@ -122,14 +121,14 @@ var memberTests = testGroup{
 		_, err = r.SetMemberStatus(t.Context(), m.ID, "p2", image.MemberAccepted)
 		checkKind(t, err, image.NotFound)
 	},
-	"an unknown status is refused": func(t *testing.T, r registry.Registry) {
+	"an unknown status is refused": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		_, err := r.AddMember(t.Context(), m.ID, "p2", -1)
 		testkit.Must(t, err)
 		_, err = r.SetMemberStatus(t.Context(), m.ID, "p2", "maybe")
 		checkKind(t, err, image.Invalid)
 	},
-	"a change of members increases the version": func(t *testing.T, r registry.Registry) {
+	"a change of members increases the version": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		_, err := r.AddMember(t.Context(), m.ID, "p2", -1)
 		testkit.Must(t, err)
@@ -138,7 +137,7 @@ var memberTests = testGroup{
 			t.Errorf("version %d after %d", got, m.Version)
 		}
 	},
-	"text that the table can't store is refused": func(t *testing.T, r registry.Registry) {
+	"text that the table can't store is refused": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		_, err := r.AddMember(t.Context(), m.ID, "🚀", -1)
 		checkKind(t, err, image.Invalid)

@@ -19,7 +19,7 @@ import (
 )
 
 var metadefTests = testGroup{
-	"a namespace is stored with all definitions": func(t *testing.T, r registry.Registry) {
+	"a namespace is stored with all definitions": func(t *testing.T, r testRegistry) {
 		want := fullNamespace("full")
 		stored := createNamespace(t, r, want)
 		if stored.CreatedAt.IsZero() || stored.UpdatedAt.IsZero() || stored.Tags[0].CreatedAt.IsZero() {
@@ -47,7 +47,7 @@ var metadefTests = testGroup{
 		_, err = r.Namespace(t.Context(), "🚀", 0)
 		checkKind(t, err, image.NotFound)
 	},
-	"a change keeps the other definitions": func(t *testing.T, r registry.Registry) {
+	"a change keeps the other definitions": func(t *testing.T, r testRegistry) {
 		createNamespace(t, r, fullNamespace("before"))
 		change := func(parts registry.MetadefParts, fn func(n *metadef.Namespace)) {
 			t.Helper()
@@ -83,7 +83,7 @@ var metadefTests = testGroup{
 			t.Error("a renamed definition has a new row")
 		}
 	},
-	"a refused change stores nothing": func(t *testing.T, r registry.Registry) {
+	"a refused change stores nothing": func(t *testing.T, r testRegistry) {
 		want := createNamespace(t, r, fullNamespace("refused"))
 		own := errors.New("no")
 		if _, err := r.UpdateNamespace(t.Context(), "refused", registry.AllMetadefParts, func(n *metadef.Namespace) error {
@@ -112,7 +112,7 @@ var metadefTests = testGroup{
 			t.Error(d)
 		}
 	},
-	"parallel changes lose nothing": func(t *testing.T, r registry.Registry) {
+	"parallel changes lose nothing": func(t *testing.T, r testRegistry) {
 		createNamespace(t, r, metadef.Namespace{Name: "rush", Visibility: metadef.Private})
 		const writers, each = 6, 5
 		var all sync.WaitGroup
@@ -136,7 +136,7 @@ var metadefTests = testGroup{
 			t.Errorf("%d tags, %d objects and %d resource types of %d", len(n.Tags), len(n.Objects), len(n.ResourceTypes), writers*each)
 		}
 	},
-	"names are unique": func(t *testing.T, r registry.Registry) {
+	"names are unique": func(t *testing.T, r testRegistry) {
 		createNamespace(t, r, fullNamespace("one"))
 		createNamespace(t, r, fullNamespace("two"))
 		_, err := r.CreateNamespace(t.Context(), fullNamespace("one"))
@@ -153,7 +153,7 @@ var metadefTests = testGroup{
 			}
 		}
 	},
-	"a deleted namespace takes its definitions": func(t *testing.T, r registry.Registry) {
+	"a deleted namespace takes its definitions": func(t *testing.T, r testRegistry) {
 		createNamespace(t, r, fullNamespace("gone"))
 		testkit.Must(t, r.DeleteNamespace(t.Context(), "gone", func(n metadef.Namespace) error {
 			if !n.Protected {
@@ -171,7 +171,7 @@ var metadefTests = testGroup{
 			t.Errorf("%v %v after the deletion of everything", types, err)
 		}
 	},
-	"pages have the requested order and are stable": func(t *testing.T, r registry.Registry) {
+	"pages have the requested order and are stable": func(t *testing.T, r testRegistry) {
 		testkit.Must(t, r.DeleteMetadefs(t.Context()))
 		for i, name := range []string{"c", "a", "d", "b", "e"} {
 			n := metadef.Namespace{Name: name, Visibility: metadef.Private, Owner: "p", Protected: i%2 == 0}
@@ -214,7 +214,7 @@ var metadefTests = testGroup{
 		_, err = r.Namespaces(t.Context(), registry.NamespaceQuery{Project: "q", Marker: "a", Limit: 1})
 		checkKind(t, err, image.NotFound) // hidden
 	},
-	"projects see their namespaces and public ones": func(t *testing.T, r registry.Registry) {
+	"projects see their namespaces and public ones": func(t *testing.T, r testRegistry) {
 		testkit.Must(t, r.DeleteMetadefs(t.Context()))
 		for name, owner := range map[string]string{"p-private": "p", "p-public": "p", "q-private": "q", "none-private": ""} {
 			_, visibility, _ := strings.Cut(name, "-")
@@ -244,7 +244,7 @@ var metadefTests = testGroup{
 			t.Errorf("without resource types: %+v", page)
 		}
 	},
-	"a namespace does not grow without limit": func(t *testing.T, r registry.Registry) {
+	"a namespace does not grow without limit": func(t *testing.T, r testRegistry) {
 		createNamespace(t, r, metadef.Namespace{Name: "large", Visibility: metadef.Private})
 		add := func(count, size int) error {
 			_, err := r.UpdateNamespace(t.Context(), "large", registry.MetadefObjects, func(n *metadef.Namespace) error {
@@ -284,21 +284,21 @@ var sameMetadefs = []cmp.Option{
 	cmp.Transformer("JSON", func(p metadef.Property) string { return metadefJSON(p) }),
 }
 
-func createNamespace(t *testing.T, r registry.Registry, n metadef.Namespace) metadef.Namespace {
+func createNamespace(t *testing.T, r testRegistry, n metadef.Namespace) metadef.Namespace {
 	t.Helper()
 	stored, err := r.CreateNamespace(t.Context(), n)
 	testkit.Must(t, err)
 	return stored
 }
 
-func getNamespace(t *testing.T, r registry.Registry, name string) metadef.Namespace {
+func getNamespace(t *testing.T, r testRegistry, name string) metadef.Namespace {
 	t.Helper()
 	n, err := r.Namespace(t.Context(), name, registry.AllMetadefParts)
 	testkit.Must(t, err)
 	return n
 }
 
-func namespaceNames(t *testing.T, r registry.Registry, q registry.NamespaceQuery) string {
+func namespaceNames(t *testing.T, r testRegistry, q registry.NamespaceQuery) string {
 	t.Helper()
 	page, err := r.Namespaces(t.Context(), q)
 	testkit.Must(t, err)

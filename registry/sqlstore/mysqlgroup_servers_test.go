@@ -44,30 +44,30 @@ func testFreshReads(t *testing.T, dsns []string) {
 	one := openSyncedDB(t, Config{URL: dsns[0]})
 	two := openDB(t, Config{URL: dsns[1]})
 	dbtest.ExecAll(t, one.pool, "CREATE TABLE late (id int PRIMARY KEY)")
-	m := dbtest.CreateImage(t, one, dbtest.NewQueuedImage())
-	testkit.WaitUntil(t, "the second server has the image", func() bool { _, err := two.Get(t.Context(), m.ID); return err == nil })
+	m := dbtest.CreateImage(t, one.Registry, dbtest.NewQueuedImage())
+	testkit.WaitUntil(t, "the second server has the image", func() bool { _, err := two.Images.Get(t.Context(), m.ID); return err == nil })
 	pool, err := two.pool.OpenSlowPool("")
 	testkit.Must(t, err)
 	defer pool.Close()
 	pool.SetMaxOpenConns(1)
 	testkit.Must(t, engine.RunStatements(t.Context(), pool, []string{"LOCK TABLES late READ"}))
 	dbtest.ExecAll(t, one.pool, "INSERT INTO late VALUES (1)")
-	deleteImage(t, one, m.ID)
+	deleteImage(t, one.Registry, m.ID)
 
-	if _, err := two.Get(t.Context(), m.ID); image.KindOf(err) != image.Unavailable {
+	if _, err := two.Images.Get(t.Context(), m.ID); image.KindOf(err) != image.Unavailable {
 		t.Errorf("a deleted image on the late server: %v", err)
 	}
 	testkit.Must(t, pool.Close())
-	checkKind(t, registry.OutlastOutage(t.Context(), func() error { _, err := two.Get(t.Context(), m.ID); return err }), image.NotFound)
+	checkKind(t, registry.OutlastOutage(t.Context(), func() error { _, err := two.Images.Get(t.Context(), m.ID); return err }), image.NotFound)
 }
 
 func testGroupWithoutQuorum(t *testing.T, group *testenv.MySQLGroup) {
 	var log testkit.Log
 	db := openSyncedDB(t, Config{URL: dbtest.OrdinaryUser(t, group.Database(t)[0]), Log: slog.New(slog.NewTextHandler(&log, nil))})
-	m := dbtest.CreateImage(t, db, dbtest.NewQueuedImage())
+	m := dbtest.CreateImage(t, db.Registry, dbtest.NewQueuedImage())
 	resume1, resume2 := group.Servers[1].Pause(t), group.Servers[2].Pause(t)
 	testkit.WaitUntil(t, "an idle node misses the quorum", db.LacksQuorum)
-	if _, err := db.Get(t.Context(), m.ID); image.KindOf(err) != image.Unavailable || !errors.Is(err, engine.ErrNoQuorum) {
+	if _, err := db.Images.Get(t.Context(), m.ID); image.KindOf(err) != image.Unavailable || !errors.Is(err, engine.ErrNoQuorum) {
 		t.Errorf("a read: %v", err)
 	}
 	if reachable, _ := db.Reachable(); reachable {
@@ -90,7 +90,7 @@ func testGroupWithoutQuorum(t *testing.T, group *testenv.MySQLGroup) {
 	resume1()
 	resume2()
 	testkit.Must(t, registry.OutlastOutage(t.Context(), func() error {
-		_, err := db.Update(t.Context(), m.ID, func(m *image.Image) error { m.MinDisk = 1; return nil })
+		_, err := db.Images.Update(t.Context(), m.ID, func(m *image.Image) error { m.MinDisk = 1; return nil })
 		return err
 	}))
 }

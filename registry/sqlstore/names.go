@@ -48,9 +48,9 @@ type namedUpload struct {
 }
 
 // queryNames returns the uploads u that match a condition.
-func (db *DB) queryNames(ctx context.Context, q engine.Querier, where string, args ...any) ([]namedUpload, error) {
+func (db *core) queryNames(ctx context.Context, q engine.Querier, where string, args ...any) ([]namedUpload, error) {
 	return engine.QueryRows(ctx, q, func(c []engine.Cell) (namedUpload, error) {
-		name := registry.PublicName{URL: db.urlCipher.decrypt(c[8].String), Identity: c[9].String}
+		name := registry.PublicName{URL: db.urlCipher.Decrypt(c[8].String), Identity: c[9].String}
 		return namedUpload{db.parseUpload(c), nameRow{name, nameState(c[10].String), c[11].Bool()}}, nil
 	}, "SELECT "+uploadColumns+", n.locator, n.identity, n.state, COALESCE(n.blocked_until, 0) > "+db.dialect.CurrentTime()+
 		" FROM glimpse_uploads u LEFT JOIN glimpse_names n ON n.token = u.token WHERE "+where, args...)
@@ -61,7 +61,7 @@ func (w *writer) loadName(token string) nameRow {
 	if c == nil {
 		return nameRow{}
 	}
-	name := registry.PublicName{URL: w.db.urlCipher.decrypt(c[0].String), Identity: c[1].String}
+	name := registry.PublicName{URL: w.db.urlCipher.Decrypt(c[0].String), Identity: c[1].String}
 	return nameRow{PublicName: name, state: nameState(c[2].String)}
 }
 
@@ -78,7 +78,9 @@ func (w *writer) saveName(token string, name registry.PublicName, state nameStat
 }
 
 // LoadUpload returns an upload and its unsettled name.
-func (db *DB) LoadUpload(ctx context.Context, token string) (up registry.Upload, name registry.PublicName, err error) {
+func (db *Uploads) LoadUpload(
+	ctx context.Context, token string,
+) (up registry.Upload, name registry.PublicName, err error) {
 	defer db.pool.Observe("load upload")()
 	all, err := db.queryNames(ctx, db.pool, "u.token = ?", token)
 	if err != nil || len(all) == 0 {
@@ -91,7 +93,7 @@ func (db *DB) LoadUpload(ctx context.Context, token string) (up registry.Upload,
 }
 
 // MayHaveData reports whether an upload of the image is not clean.
-func (db *DB) MayHaveData(ctx context.Context, imageID string) (bool, error) {
+func (db *Uploads) MayHaveData(ctx context.Context, imageID string) (bool, error) {
 	defer db.pool.Observe("uploads with data")()
 	all, err := db.uploadsOf(ctx, db.pool, imageID,
 		registry.UploadLive, registry.UploadStaged, registry.UploadDone, registry.UploadFailed)
@@ -99,16 +101,16 @@ func (db *DB) MayHaveData(ctx context.Context, imageID string) (bool, error) {
 }
 
 // ReserveName records that an upload writes unfinished data under a name.
-func (db *DB) ReserveName(ctx context.Context, token string, name registry.PublicName) error {
+func (db *Uploads) ReserveName(ctx context.Context, token string, name registry.PublicName) error {
 	return db.takeName(ctx, token, name, nameReserved)
 }
 
 // ClaimName permits an upload to give its object a name.
-func (db *DB) ClaimName(ctx context.Context, token string, name registry.PublicName) error {
+func (db *Uploads) ClaimName(ctx context.Context, token string, name registry.PublicName) error {
 	return db.takeName(ctx, token, name, nameClaimed)
 }
 
-func (db *DB) takeName(ctx context.Context, token string, name registry.PublicName, state nameState) error {
+func (db *Uploads) takeName(ctx context.Context, token string, name registry.PublicName, state nameState) error {
 	err := cmp.Or(registry.CheckText("Location", name.URL.Reveal(), 65535), registry.CheckText("Identity", name.Identity, 255))
 	if err != nil {
 		return err
@@ -198,7 +200,7 @@ func (w *writer) endName(token string) {
 
 // ExtendNameRest blocks the names of an image's deleted objects for another nameRest. A node calls it regularly while its
 // deletion hangs in the kernel.
-func (db *DB) ExtendNameRest(ctx context.Context, imageID string) error {
+func (db *Uploads) ExtendNameRest(ctx context.Context, imageID string) error {
 	_, err := db.runStatement(ctx, "extend name rest", "UPDATE glimpse_names SET blocked_until = "+db.dialect.CurrentTime()+" + ?"+
 		" WHERE state IN ('deleting', 'resting') AND token IN (SELECT token FROM glimpse_uploads WHERE image_id = ?)",
 		nameRest.Microseconds(), imageID)

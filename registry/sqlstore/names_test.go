@@ -27,7 +27,7 @@ func checkNameInUse(t *testing.T, err error) {
 }
 
 var nameTests = testGroup{
-	"the first claim wins, and becomes the locator": func(t *testing.T, r registry.Registry) {
+	"the first claim wins, and becomes the locator": func(t *testing.T, r testRegistry) {
 		m := activeImage(t, r, "file:///claimed")
 		one, name := beginNamedCopy(t, r, m.ID, "swift")
 		two, second := beginNamedCopy(t, r, m.ID, "swift")
@@ -46,14 +46,14 @@ var nameTests = testGroup{
 		}
 		checkNameInUse(t, r.ClaimName(t.Context(), two.Token, second))
 	},
-	"an upload to another store with the same URLs is refused at its start": func(t *testing.T, r registry.Registry) {
+	"an upload to another store with the same URLs is refused at its start": func(t *testing.T, r testRegistry) {
 		m := activeImage(t, r, "file:///rivals")
 		one, name := beginNamedCopy(t, r, m.ID, "east")
 		two, second := beginNamedCopy(t, r, m.ID, "west")
 		testkit.Must(t, r.ReserveName(t.Context(), one.Token, name))
 		checkNameInUse(t, r.ReserveName(t.Context(), two.Token, second))
 	},
-	"a name stays blocked after the cleanup of its claim": func(t *testing.T, r registry.Registry) {
+	"a name stays blocked after the cleanup of its claim": func(t *testing.T, r testRegistry) {
 		m := activeImage(t, r, "file:///resting")
 		one, name := beginNamedCopy(t, r, m.ID, "swift")
 		testkit.Must(t, errors.Join(r.ClaimName(t.Context(), one.Token, name), r.AbortUpload(t.Context(), one.Token, false)))

@@ -8,13 +8,14 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/urlcipher"
 )
 
 // NameUse explains the decisions of takeName and of the reaper. It locks nothing, and permits nothing.
-func (db *DB) NameUse(ctx context.Context, imageID string, at image.Location) (use registry.NameUse, err error) {
+func (db *Uploads) NameUse(ctx context.Context, imageID string, at image.Location) (use registry.NameUse, err error) {
 	store := at.Metadata[image.StoreKey]
 	err = db.pool.RunReadTransaction(ctx, "name use", func(tx *sql.Tx) error {
-		w := &writer{Tx: db.pool.NewTx(ctx, tx), db: db}
+		w := &writer{Tx: db.pool.NewTx(ctx, tx), db: db.core}
 		uploads, err := db.queryNames(ctx, w, "u.image_id = ? ORDER BY u.id", imageID)
 		use = registry.NameUse{}
 		for _, o := range uploads {
@@ -37,8 +38,8 @@ func (db *DB) NameUse(ctx context.Context, imageID string, at image.Location) (u
 	}
 	// The locations are read last. If an upload completes in between, its location is found.
 	locations, err := db.queryLocations(ctx, "l.image_id = ? AND "+usedLocations, imageID)
-	//mutate:replace proxy/services/consistency.TestObjectsOfUnreadableLocationsAreNotListed isEncrypted(l.URL) || =>
-	mayName := func(l registry.ImageLocation) bool { return isEncrypted(l.URL) || l.MayShareObject(at) }
+	//mutate:replace proxy/services/consistency.TestObjectsOfUnreadableLocationsAreNotListed urlcipher.IsEncrypted(l.URL) || =>
+	mayName := func(l registry.ImageLocation) bool { return urlcipher.IsEncrypted(l.URL) || l.MayShareObject(at) }
 	if slices.ContainsFunc(locations, mayName) {
 		use.User = registry.NameOfLocation
 	}
@@ -67,7 +68,7 @@ func (w *writer) describeUse(o namedUpload, at image.Location, store string) (us
 }
 
 // DropLostLocation removes a location, and ends its upload without a permission to delete anything.
-func (db *DB) DropLostLocation(ctx context.Context, imageID string, lost, good image.Location) error {
+func (db *Uploads) DropLostLocation(ctx context.Context, imageID string, lost, good image.Location) error {
 	return db.write(ctx, "drop lost location", func(w *writer) error {
 		old, err := w.lockImage(imageID)
 		if err != nil {

@@ -9,7 +9,9 @@ import (
 )
 
 // FilesOutside returns one page of the locations that belong to none of these nodes.
-func (db *DB) FilesOutside(ctx context.Context, nodes []string, after int64, n int) ([]registry.NodeFile, error) {
+func (db *Inventory) FilesOutside(
+	ctx context.Context, nodes []string, after int64, n int,
+) ([]registry.NodeFile, error) {
 	defer db.pool.Observe("files outside")()
 	from, id := "image_locations l LEFT JOIN glimpse_location_node h", "l.id"
 	if slices.Contains(nodes, "") { // the database then reads only the smaller table
@@ -31,8 +33,8 @@ func (db *DB) FilesOutside(ctx context.Context, nodes []string, after int64, n i
 const nodeNameKey = "name of node "
 
 // SaveNodeName keeps the name of a node for the time after its stop. It drops the names of stopped nodes without files.
-func (db *DB) SaveNodeName(ctx context.Context, id, name string) error {
-	if saved, err := db.GetSetting(ctx, nodeNameKey+id); err != nil || saved == name {
+func (db *Nodes) SaveNodeName(ctx context.Context, id, name string) error {
+	if saved, err := db.settings.GetSetting(ctx, nodeNameKey+id); err != nil || saved == name {
 		return err
 	}
 	unused, err := engine.QueryStrings(ctx, db.pool, "SELECT name FROM glimpse_setting WHERE name LIKE ?"+
@@ -51,7 +53,7 @@ func (db *DB) SaveNodeName(ctx context.Context, id, name string) error {
 }
 
 // NodeName returns the last known name of a node, or "".
-func (db *DB) NodeName(ctx context.Context, id string) (string, error) {
+func (db *Nodes) NodeName(ctx context.Context, id string) (string, error) {
 	names, err := engine.QueryStrings(ctx, db.pool, "SELECT name FROM glimpse_nodes WHERE id = ?", id)
 	if err != nil {
 		return "", db.pool.Wrap(ctx, "node name", err)
@@ -59,5 +61,5 @@ func (db *DB) NodeName(ctx context.Context, id string) (string, error) {
 	if len(names) > 0 {
 		return names[0], nil
 	}
-	return db.GetSetting(ctx, nodeNameKey+id)
+	return db.settings.GetSetting(ctx, nodeNameKey+id)
 }

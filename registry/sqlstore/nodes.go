@@ -17,7 +17,7 @@ const storeSep = "\n"
 const notLive = -100 * 365 * 24 * time.Hour
 
 // SaveHeartbeat stores the row of a node.
-func (db *DB) SaveHeartbeat(ctx context.Context, n registry.NodeRow) error {
+func (db *Nodes) SaveHeartbeat(ctx context.Context, n registry.NodeRow) error {
 	if err := registry.CheckNodeRow(n); err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func (db *DB) SaveHeartbeat(ctx context.Context, n registry.NodeRow) error {
 		return err
 	}
 
-	_ = db.Attend(ctx) // the services report the result
+	_ = db.owners.Attend(ctx) // the services report the result
 	return db.write(ctx, "node beat", func(w *writer) error {
 		query := "INSERT INTO glimpse_nodes (name, zone, gossip, peer, api, epoch, role, state, stores, lease, ttl, beat, id) VALUES (" +
 			engine.Placeholders(11) + ", " + db.dialect.CurrentTime() + ", ?)"
@@ -52,7 +52,7 @@ func (db *DB) SaveHeartbeat(ctx context.Context, n registry.NodeRow) error {
 			}
 			query = update
 		} else {
-			w.waitAgain(n.ID)
+			w.owners().waitAgain(n.ID)
 		}
 		w.Exec(query, values...)
 		return nil
@@ -61,7 +61,7 @@ func (db *DB) SaveHeartbeat(ctx context.Context, n registry.NodeRow) error {
 
 // insertIdleNode adds a row for a node without heartbeats, and reports whether there was none. A load of the table removes
 // the row, so the node notices the load. Nodes of 0.3.0 also remove all members without such a row.
-func (w *writer) insertIdleNode(id string) (wasMissing bool) {
+func (w ownerList) insertIdleNode(id string) (wasMissing bool) {
 	if w.Row("SELECT 1 FROM glimpse_nodes WHERE id = ?", id) != nil {
 		return false
 	}
@@ -86,7 +86,7 @@ func parseNode(c []engine.Cell) (registry.NodeRow, error) {
 }
 
 // LiveNodes returns the live rows.
-func (db *DB) LiveNodes(ctx context.Context) ([]registry.NodeRow, error) {
+func (db *Nodes) LiveNodes(ctx context.Context) ([]registry.NodeRow, error) {
 	defer db.pool.Observe("live nodes")()
 	all, err := engine.QueryRows(ctx, db.pool, parseNode,
 		"SELECT "+nodeColumns+" FROM glimpse_nodes n WHERE beat + ttl > "+db.dialect.CurrentTime()+" ORDER BY id")
@@ -94,7 +94,7 @@ func (db *DB) LiveNodes(ctx context.Context) ([]registry.NodeRow, error) {
 }
 
 // RemoveNode removes the row. That of this node only stops being live, and stays until Leave.
-func (db *DB) RemoveNode(ctx context.Context, id string, epoch uint32) error {
+func (db *Nodes) RemoveNode(ctx context.Context, id string, epoch uint32) error {
 	change, args := "DELETE FROM glimpse_nodes", []any{id, epoch}
 	if u := db.user.Load(); u != nil && u.node == id {
 		change, args = "UPDATE glimpse_nodes SET ttl = ?", []any{notLive.Microseconds(), id, epoch}
@@ -104,6 +104,6 @@ func (db *DB) RemoveNode(ctx context.Context, id string, epoch uint32) error {
 }
 
 // PurgeNodes removes the rows of nodes that failed long ago.
-func (db *DB) PurgeNodes(ctx context.Context, age time.Duration) (int, error) {
+func (db *Nodes) PurgeNodes(ctx context.Context, age time.Duration) (int, error) {
 	return db.runStatement(ctx, "purge nodes", "DELETE FROM glimpse_nodes WHERE beat + ttl <= "+db.dialect.CurrentTime()+" AND beat <= "+db.dialect.CurrentTime()+" - ?", age.Microseconds())
 }

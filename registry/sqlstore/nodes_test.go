@@ -14,7 +14,7 @@ import (
 )
 
 var nodeTests = testGroup{
-	"a node is listed until it leaves": func(t *testing.T, r registry.Registry) {
+	"a node is listed until it leaves": func(t *testing.T, r testRegistry) {
 		a, b := newNode(), newNode()
 		b.Stores, b.Lease = nil, 0
 		for _, n := range []registry.NodeRow{a, b} {
@@ -35,7 +35,7 @@ var nodeTests = testGroup{
 			t.Error("the wrong node was removed")
 		}
 	},
-	"the later start of two nodes with one id wins": func(t *testing.T, r registry.Registry) {
+	"the later start of two nodes with one id wins": func(t *testing.T, r testRegistry) {
 		n := newNode()
 		testkit.Must(t, r.SaveHeartbeat(t.Context(), n))
 		early := n
@@ -59,7 +59,7 @@ var nodeTests = testGroup{
 			t.Error(d)
 		}
 	},
-	"a node without heartbeats expires": func(t *testing.T, r registry.Registry) {
+	"a node without heartbeats expires": func(t *testing.T, r testRegistry) {
 		alive, n := newNode(), newNode()
 		testkit.Must(t, r.SaveHeartbeat(t.Context(), alive))
 		n.TTL = time.Millisecond
@@ -83,7 +83,7 @@ var nodeTests = testGroup{
 			t.Error("the node can't join again after the purge")
 		}
 	},
-	"an invalid node is refused": func(t *testing.T, r registry.Registry) {
+	"an invalid node is refused": func(t *testing.T, r testRegistry) {
 		for _, change := range []func(n *registry.NodeRow){
 			func(n *registry.NodeRow) { n.ID += "x" },
 			func(n *registry.NodeRow) { n.Zone = strings.Repeat("z", 256) },
@@ -105,7 +105,7 @@ func newNode() registry.NodeRow {
 }
 
 // liveNode returns the row of a live node, or nil if there is none. Other tests add nodes, too.
-func liveNode(t *testing.T, r registry.Registry, id string) *registry.NodeRow {
+func liveNode(t *testing.T, r testRegistry, id string) *registry.NodeRow {
 	t.Helper()
 	all, err := r.LiveNodes(t.Context())
 	testkit.Must(t, err)

@@ -23,11 +23,11 @@ func TestNullPropertiesAreStoredAsNull(t *testing.T) {
 		}
 		change := func(id string, to map[string]string) {
 			t.Helper()
-			if _, err := db.Update(t.Context(), id, func(m *image.Image) error { m.Properties = to; return nil }); err != nil {
+			if _, err := db.Images.Update(t.Context(), id, func(m *image.Image) error { m.Properties = to; return nil }); err != nil {
 				t.Fatal(err)
 			}
 		}
-		m, err := db.Create(t.Context(), image.Image{
+		m, err := db.Images.Create(t.Context(), image.Image{
 			ID: uuid.New().String(), Status: image.Queued, Visibility: image.Private, Properties: map[string]string{"kernel_id": "", "os": ""},
 		})
 		testkit.Must(t, err)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"glimpse/registry"
-	"glimpse/registry/base/pause"
 	"glimpse/registry/sqlstore/internal/engine"
 )
 
@@ -54,12 +53,24 @@ type user struct {
 	since   int64 // of a command, which has no row
 }
 
+// ownerList is the list of owners within a transaction.
+type ownerList struct {
+	*engine.Tx
+	db *core
+}
+
+func (w *writer) owners() ownerList { return ownerList{w.Tx, w.db} }
+
+func (db *Owners) withList(ctx context.Context, op string, fn func(ownerList) error) error {
+	return db.write(ctx, op, func(w *writer) error { return fn(w.owners()) })
+}
+
 // Join adds a node to the list when it starts, after the cluster secret exists. On a full disk, a known node serves images,
 // and Attend does the rest later.
-func (db *DB) Join(ctx context.Context, node string) error {
+func (db *Owners) Join(ctx context.Context, node string) error {
 	u := db.newUser(node)
 	db.user.Store(u)
-	err := db.write(ctx, "join", func(w *writer) error {
+	err := db.withList(ctx, "join", func(w ownerList) error {
 		w.openList()
 		isOwner := w.isKnown(u) || w.mayTakeOver(u)
 		if w.takeSeat(u, isOwner); isOwner && !db.config.Trial {
@@ -78,10 +89,10 @@ func (db *DB) Join(ctx context.Context, node string) error {
 
 // Visit is Join for a command with the data folder of a node. The command does not enter the list, and changes nothing for the
 // nodes. It may delete if this node is an owner or would become one, or after a heartbeat of an owner.
-func (db *DB) Visit(ctx context.Context, node string, writes bool) error {
+func (db *Owners) Visit(ctx context.Context, node string, writes bool) error {
 	u := db.newUser(node)
 	u.command = true
-	err := db.write(ctx, "visit", func(w *writer) error {
+	err := db.withList(ctx, "visit", func(w ownerList) error {
 		if writes && !w.hasOwners() { // otherwise the uploads of the command would later look like those of a node
 			w.openList()
 		}
@@ -93,7 +104,7 @@ func (db *DB) Visit(ctx context.Context, node string, writes bool) error {
 }
 
 // Attend keeps the list up to date, and returns the result of CheckMember. A node calls it every registry.AttendInterval.
-func (db *DB) Attend(ctx context.Context) error {
+func (db *Owners) Attend(ctx context.Context) error {
 	u := db.user.Load()
 	if u == nil {
 		return nil
@@ -105,25 +116,25 @@ func (db *DB) Attend(ctx context.Context) error {
 		return db.pool.Wrap(ctx, "attend", err)
 	}
 	if s.isAsked {
-		pause.Wake(db.asked)
+		db.questions.NoteQuestion()
 	}
 	if s.isUpToDate(db.config.Trial) {
 		return db.refuseDeletion(u, s)
 	}
-	return db.checkAfter(ctx, "attend", func(w *writer) { w.attend(u) })
+	return db.checkAfter(ctx, "attend", func(w ownerList) { w.attend(u) })
 }
 
 // CheckMember returns the reason why this process must not delete stored data now. It permits nothing: ReapUpload checks again.
-func (db *DB) CheckMember(ctx context.Context) error {
+func (db *Owners) CheckMember(ctx context.Context) error {
 	if u := db.user.Load(); u != nil && !u.command {
 		return db.Attend(ctx)
 	}
-	return db.checkAfter(ctx, "check member", func(*writer) {})
+	return db.checkAfter(ctx, "check member", func(ownerList) {})
 }
 
 // checkAfter commits the changes of fn, also if the process must not delete.
-func (db *DB) checkAfter(ctx context.Context, op string, fn func(*writer)) (refusal error) {
-	err := db.write(ctx, op, func(w *writer) error {
+func (db *Owners) checkAfter(ctx context.Context, op string, fn func(ownerList)) (refusal error) {
+	err := db.withList(ctx, op, func(w ownerList) error {
 		fn(w)
 		refusal = w.checkDeleter()
 		return nil
@@ -132,7 +143,7 @@ func (db *DB) checkAfter(ctx context.Context, op string, fn func(*writer)) (refu
 }
 
 // checkDeleter is the condition for every deletion of stored data.
-func (w *writer) checkDeleter() error {
+func (w ownerList) checkDeleter() error {
 	u := w.db.user.Load()
 	//mutate:replace registry/delegate.TestCallerReadsItsOwnPermissionToDelete isCall && => isCall && false &&
 	if c, isCall := registry.CallOf(w.Ctx); isCall && u != nil {
@@ -146,7 +157,7 @@ func (w *writer) checkDeleter() error {
 }
 
 // attend writes only if something has changed; see standing.isUpToDate.
-func (w *writer) attend(u *user) {
+func (w ownerList) attend(u *user) {
 	//mutate:false TestRandomClouds
 	if w.insertIdleNode(u.node) {
 		w.waitAgain(u.node)
@@ -171,18 +182,18 @@ func (w *writer) attend(u *user) {
 		w.admitWaiting()
 	}
 	if s.needsMark { // the holds of earlier versions, too
-		w.markHolds()
+		w.db.markHolds(w.Tx)
 	}
 }
 
 // Leave records a clean stop. An owner also admits the nodes that wait, and records the end of those that have failed. Otherwise
 // one crash would keep all later nodes from replacing the cluster.
-func (db *DB) Leave(ctx context.Context) error {
+func (db *Owners) Leave(ctx context.Context) error {
 	u := db.user.Load()
 	if u == nil {
 		return nil
 	}
-	return db.write(ctx, "leave", func(w *writer) error {
+	return db.withList(ctx, "leave", func(w ownerList) error {
 		w.openList()
 		w.attend(u)
 		now := w.listTime()
@@ -204,8 +215,8 @@ func (db *DB) Leave(ctx context.Context) error {
 
 // Claim makes all nodes of this database owners, or else the next node that starts. It also declares the tables
 // complete. It returns the number of nodes that waited.
-func (db *DB) Claim(ctx context.Context) (nodes int, err error) {
-	err = db.write(ctx, "claim", func(w *writer) error {
+func (db *Owners) Claim(ctx context.Context) (nodes int, err error) {
+	err = db.withList(ctx, "claim", func(w ownerList) error {
 		w.Exec("DELETE FROM glimpse_members WHERE " + isSeal)
 		w.openList()
 		now := w.listTime()
@@ -218,15 +229,15 @@ func (db *DB) Claim(ctx context.Context) (nodes int, err error) {
 		w.saveRow(w.claimRow(), true, -now)
 		w.Exec("DELETE FROM glimpse_setting WHERE name = ?", oldestSetting)
 		w.noteOldestImage()
-		w.acceptHolds()
+		acceptHolds(w.Tx)
 		return nil
 	})
 	return nodes, err
 }
 
 // CheckOwners returns the reason why nodes of this database delete no stored data, or nil if no node waits.
-func (db *DB) CheckOwners(ctx context.Context) (reason, err error) {
-	err = db.write(ctx, "check owners", func(w *writer) error {
+func (db *Owners) CheckOwners(ctx context.Context) (reason, err error) {
+	err = db.withList(ctx, "check owners", func(w ownerList) error {
 		reason = w.checkDeleter()
 		if reason != nil && !errors.Is(reason, registry.ErrCopiedDatabase) {
 			return nil
@@ -243,7 +254,7 @@ func (db *DB) CheckOwners(ctx context.Context) (reason, err error) {
 
 // openList creates the list, and locks it by a change of the seal, which other servers of a Galera cluster notice too. So a
 // node can't begin to wait for an owner that stops at the same moment.
-func (w *writer) openList() {
+func (w ownerList) openList() {
 	now := w.listTime()
 	if w.Exec("UPDATE glimpse_members SET since = ? WHERE "+isSeal, -now) > 0 {
 		return
@@ -261,13 +272,13 @@ func (w *writer) openList() {
 
 // hasStoppedCluster reports whether all nodes of a 0.3.0 cluster have stopped together. Each has removed the others from the list,
 // and itself from the table of nodes, but its last report remains.
-func (w *writer) hasStoppedCluster() bool {
+func (w ownerList) hasStoppedCluster() bool {
 	return w.Value("SELECT NOT EXISTS (SELECT 1 FROM glimpse_nodes) AND EXISTS (SELECT 1 FROM glimpse_caching_nodes n" +
 		" JOIN glimpse_cache_counters c ON c.value = n.expires AND c.name = " + counterOfNode + ")").Bool()
 }
 
 // listNodes adds the nodes that a query returns as running owners, unless the list has them.
-func (w *writer) listNodes(query string, now int64) {
+func (w ownerList) listNodes(query string, now int64) {
 	ids, _ := engine.QueryStrings(w.Ctx, w, query) // an error has ended the transaction
 	for _, id := range ids {
 		w.Exec(w.db.dialect.InsertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 1, ?)", id, now)
@@ -275,11 +286,11 @@ func (w *writer) listNodes(query string, now int64) {
 }
 
 // waitAgain is called after a load of the table of nodes. Its heartbeats were sent to another database.
-func (w *writer) waitAgain(node string) {
+func (w ownerList) waitAgain(node string) {
 	w.Exec("UPDATE glimpse_members SET since = ? WHERE node = ? AND confirmed = 0", w.listTime(), node)
 }
 
-func (w *writer) admitWaiting() (nodes int) {
+func (w ownerList) admitWaiting() (nodes int) {
 	w.Exec("DELETE FROM glimpse_members WHERE node = ?", restoredMember)
 	nodes = int(w.Exec("UPDATE glimpse_members SET confirmed = 1 WHERE confirmed = 0 AND " + isNode))
 	w.Exec("UPDATE glimpse_members SET confirmed = 1 WHERE confirmed = 0")
@@ -288,23 +299,23 @@ func (w *writer) admitWaiting() (nodes int) {
 
 // listTime returns the time for the list. The clock of a copy may be behind that of the original, so all heartbeats in the table
 // count as earlier.
-func (w *writer) listTime() int64 {
+func (w ownerList) listTime() int64 {
 	//mutate:replace TestCopyWithSlowClockIsNoticed UNION ALL SELECT beat => UNION ALL SELECT 0
 	return w.Value("SELECT MAX(t) FROM (SELECT " + w.db.dialect.CurrentTime() + " AS t UNION ALL SELECT beat FROM glimpse_nodes) s").Int()
 }
 
-func (w *writer) hasOwners() bool {
+func (w ownerList) hasOwners() bool {
 	return w.Row("SELECT 1 FROM glimpse_members WHERE confirmed = 1 LIMIT 1") != nil
 }
 
 // isAbandoned reports whether no node waits, and no node runs as far as the database knows. A stop of 0.3.0 has no time.
 // It came after a row that is notLive, because only later versions write such rows, and their start replaces the stop.
-func (w *writer) isAbandoned() bool {
+func (w ownerList) isAbandoned() bool {
 	return w.Row("SELECT 1 FROM glimpse_members WHERE confirmed = 0 OR since > 0 LIMIT 1") == nil &&
 		w.Row("SELECT 1 FROM glimpse_nodes n LEFT JOIN glimpse_members m ON m.node = n.id WHERE n.beat > -COALESCE(m.since, 0)"+
 			" AND (n.ttl >= 0 OR m.since IS NULL OR m.since <> 0) LIMIT 1") == nil
 }
 
-func (w *writer) hasOwnerBeatAfter(since int64) bool {
+func (w ownerList) hasOwnerBeatAfter(since int64) bool {
 	return w.Row("SELECT 1 "+ownerBeatsAfter+"? LIMIT 1", since) != nil
 }

@@ -15,18 +15,18 @@ import (
 func startNode(t *testing.T, c Config, id string) *DB {
 	t.Helper()
 	db := openDB(t, c)
-	testkit.Must(t, db.Join(t.Context(), id))
+	testkit.Must(t, db.Owners.Join(t.Context(), id))
 	return db
 }
 
 func sendBeat(t *testing.T, db *DB, id string) {
 	t.Helper()
-	testkit.Must(t, db.SaveHeartbeat(t.Context(), registry.NodeRow{ID: id, Epoch: 1, TTL: time.Minute}))
+	testkit.Must(t, db.Nodes.SaveHeartbeat(t.Context(), registry.NodeRow{ID: id, Epoch: 1, TTL: time.Minute}))
 }
 
 func checkRefusal(t *testing.T, who string, db *DB, want error) {
 	t.Helper()
-	if err := db.CheckMember(t.Context()); !errors.Is(err, want) {
+	if err := db.Owners.CheckMember(t.Context()); !errors.Is(err, want) {
 		t.Errorf("%s: %v, want %v", who, err, want)
 	}
 }
@@ -47,19 +47,19 @@ func TestNewNodeMustMeetKnownNode(t *testing.T) {
 // A single node sends no heartbeats.
 func TestCopyOfSingleNodeIsNoticed(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
-		dbtest.Upload(t, openSyncedDB(t, Config{URL: url}), "a", "key") // by n1, which has 0.2.0
+		dbtest.Upload(t, openSyncedDB(t, Config{URL: url}).Registry, "a", "key") // by n1, which has 0.2.0
 		run := func(node string, want error) *DB {
 			t.Helper()
 			db := startNode(t, Config{URL: url}, node)
 			checkRefusal(t, node, db, want)
-			if reason, err := db.CheckOwners(t.Context()); err != nil || !errors.Is(reason, want) {
+			if reason, err := db.Owners.CheckOwners(t.Context()); err != nil || !errors.Is(reason, want) {
 				t.Errorf("%s: the reason for operators is %v, %v", node, reason, err)
 			}
 			return db
 		}
-		testkit.Must(t, run("copy", registry.ErrCopiedDatabase).Leave(t.Context()))
-		testkit.Must(t, run("second copy", registry.ErrCopiedDatabase).Leave(t.Context()))
-		testkit.Must(t, run("n1", nil).Leave(t.Context()))
+		testkit.Must(t, run("copy", registry.ErrCopiedDatabase).Owners.Leave(t.Context()))
+		testkit.Must(t, run("second copy", registry.ErrCopiedDatabase).Owners.Leave(t.Context()))
+		testkit.Must(t, run("n1", nil).Owners.Leave(t.Context()))
 		run("replaces n1", nil)
 		run("third copy", registry.ErrCopiedDatabase)
 	})
@@ -76,7 +76,7 @@ func TestSuccessorOfStoppingNodesIsOwner(t *testing.T) {
 			var wg sync.WaitGroup
 			for i, id := range []string{"a", "b"} {
 				for _, step := range []func() error{
-					func() error { return old[i].Leave(t.Context()) }, func() error { return next[i].Join(t.Context(), id+generation) },
+					func() error { return old[i].Owners.Leave(t.Context()) }, func() error { return next[i].Owners.Join(t.Context(), id+generation) },
 				} {
 					wg.Go(func() {
 						if err := step(); err != nil {
@@ -86,7 +86,7 @@ func TestSuccessorOfStoppingNodesIsOwner(t *testing.T) {
 				}
 			}
 			wg.Wait()
-			_ = next[1].Attend(t.Context()) // it may be the only owner
+			_ = next[1].Owners.Attend(t.Context()) // it may be the only owner
 			checkRefusal(t, "a"+generation, next[0], nil)
 			checkRefusal(t, "b"+generation, next[1], nil)
 			old = next
@@ -112,10 +112,10 @@ func TestListOfOtherDatabaseDoesNotCount(t *testing.T) {
 		checkRefusal(t, "before the load", db, nil)
 		dbtest.ExecAll(t, admin.pool, "UPDATE glimpse_setting SET value = 'of the original'")
 		checkRefusal(t, "after the load", db, registry.ErrCopiedDatabase)
-		testkit.Must(t, db.Leave(t.Context()))
+		testkit.Must(t, db.Owners.Leave(t.Context()))
 		db = startNode(t, Config{URL: url}, "first")
 		checkRefusal(t, "after a restart", db, registry.ErrCopiedDatabase)
-		_, err := admin.Claim(t.Context())
+		_, err := admin.Owners.Claim(t.Context())
 		testkit.Must(t, err)
 		checkRefusal(t, "after the claim", db, nil)
 	})
@@ -127,8 +127,8 @@ func TestCommandDoesNotTrustListOfOtherDatabase(t *testing.T) {
 		command := openSyncedDB(t, Config{URL: url})
 		dbtest.ExecAll(t, command.pool, "INSERT INTO glimpse_setting (name, value) VALUES ('secret', 'of the empty database')")
 		db := startNode(t, Config{URL: url}, "first")
-		testkit.Must(t, db.Leave(t.Context()))
-		testkit.Must(t, command.Visit(t.Context(), "elsewhere", true))
+		testkit.Must(t, db.Owners.Leave(t.Context()))
+		testkit.Must(t, command.Owners.Visit(t.Context(), "elsewhere", true))
 		checkRefusal(t, "before the load", command, nil)
 		dbtest.ExecAll(t, command.pool, "UPDATE glimpse_setting SET value = 'of the original'")
 		checkRefusal(t, "after the load", command, registry.ErrCopiedDatabase)
@@ -141,12 +141,12 @@ func TestCommandsAreNoMembers(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		visit := func(node string) *DB {
 			db := openSyncedDB(t, Config{URL: url})
-			testkit.Must(t, db.Visit(t.Context(), node, true))
+			testkit.Must(t, db.Owners.Visit(t.Context(), node, true))
 			return db
 		}
 		first := visit("n1")
 		checkRefusal(t, "a command in a new cloud", first, nil)
-		dbtest.Upload(t, first, "a", "key") // by n1, as glimpse store copy does
+		dbtest.Upload(t, first.Registry, "a", "key") // by n1, as glimpse store copy does
 		checkRefusal(t, "a command with the folder of no node", first, registry.ErrCopiedDatabase)
 		claim(t, first)
 		db := startNode(t, Config{URL: url}, "node")
@@ -163,11 +163,11 @@ func TestCommandsAreNoMembers(t *testing.T) {
 func TestTrialDoesNotBecomeOwner(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		glance := openSyncedDB(t, Config{URL: url})
-		dbtest.Upload(t, glance, "a", "key")
+		dbtest.Upload(t, glance.Registry, "a", "key")
 		dbtest.ExecAll(t, glance.pool, "DELETE FROM glimpse_uploads")
 		trial := startNode(t, Config{URL: url, Trial: true}, "trial")
 		checkRefusal(t, "trial", trial, registry.ErrTrial)
-		testkit.Must(t, trial.Leave(t.Context()))
+		testkit.Must(t, trial.Owners.Leave(t.Context()))
 		checkRefusal(t, "the same node without the setting", startNode(t, Config{URL: url}, "trial"), registry.ErrCopiedDatabase)
 		checkRefusal(t, "another node", startNode(t, Config{URL: url}, "other"), registry.ErrCopiedDatabase)
 	})
@@ -177,8 +177,8 @@ func TestTrialDoesNotBecomeOwner(t *testing.T) {
 func TestTrialDoesNotReplaceStoppedNode(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		c := Config{URL: url}
-		testkit.Must(t, startCloud(t, c).Leave(t.Context()))
-		testkit.Must(t, startNode(t, Config{URL: url, Trial: true}, "trial").Leave(t.Context()))
+		testkit.Must(t, startCloud(t, c).Owners.Leave(t.Context()))
+		testkit.Must(t, startNode(t, Config{URL: url, Trial: true}, "trial").Owners.Leave(t.Context()))
 		checkRefusal(t, "the same node without the setting", startNode(t, c, "trial"), errUnclaimed)
 	})
 }

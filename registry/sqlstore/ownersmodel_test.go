@@ -28,7 +28,7 @@ func TestCleanStopRecordsEndOfOldNodeAfterClaim(t *testing.T) {
 		c := newCloud(t, testkit.Rand(t), new([]string), "original", true)
 		c.start(true)
 		c.start(false)
-		_, err := c.db.Claim(t.Context())
+		_, err := c.db.Owners.Claim(t.Context())
 		testkit.Must(t, err)
 		c.settle()
 		c.kill(c.nodes[0])
@@ -36,8 +36,8 @@ func TestCleanStopRecordsEndOfOldNodeAfterClaim(t *testing.T) {
 		c.settle()
 		c.stop(c.nodes[1])
 		next := c.open()
-		testkit.Must(t, next.Join(t.Context(), "next"))
-		if err := next.Attend(t.Context()); err != nil {
+		testkit.Must(t, next.Owners.Join(t.Context(), "next"))
+		if err := next.Owners.Attend(t.Context()); err != nil {
 			t.Errorf("the node that replaces the cluster: %v", err)
 		}
 	})
@@ -53,8 +53,8 @@ func TestCleanStopOfOldNodeCountsAfterCrash(t *testing.T) {
 		c.joinOld(downgraded)
 		c.stop(downgraded)
 		next := c.open()
-		testkit.Must(t, next.Join(t.Context(), "next"))
-		if err := next.Attend(t.Context()); err != nil {
+		testkit.Must(t, next.Owners.Join(t.Context(), "next"))
+		if err := next.Owners.Attend(t.Context()); err != nil {
 			t.Errorf("the node that replaces it: %v", err)
 		}
 	})
@@ -73,7 +73,7 @@ func runRandomClouds(t *testing.T, runs int) {
 			original := newCloud(t, r, &history, "original", run%4 != 0)
 			test := newCloud(t, r, &history, "test", run%3 != 0)
 			original.start(false)
-			dbtest.Upload(t, original.db, "image", "key")
+			dbtest.Upload(t, original.db.Registry, "image", "key")
 			if run%2 == 0 {
 				test.start(false) // on its empty database
 			}
@@ -118,7 +118,7 @@ func newCloud(t *testing.T, r *rand.Rand, history *[]string, name string, cluste
 	c := &modelCloud{t: t, r: r, history: history, name: name, clustered: clustered, path: filepath.Join(dbtest.MemoryDir(t), "db")}
 	c.db, c.born = openSyncedDB(t, Config{URL: "sqlite:" + c.path}), time.Now()
 	time.Sleep(2 * time.Second)
-	_, err := c.db.InitSetting(t.Context(), "secret", name)
+	_, err := c.db.Settings.InitSetting(t.Context(), "secret", name)
 	testkit.Must(t, err)
 	return c
 }
@@ -156,8 +156,8 @@ func (c *modelCloud) change() {
 	case event == 8:
 		c.note("a command runs on another machine")
 		db := c.open()
-		testkit.Must(c.t, db.Visit(c.t.Context(), "command", true))
-		if err := db.CheckMember(c.t.Context()); c.isCopy && err == nil {
+		testkit.Must(c.t, db.Owners.Visit(c.t.Context(), "command", true))
+		if err := db.Owners.CheckMember(c.t.Context()); c.isCopy && err == nil {
 			c.t.Fatal("a command deletes in the copy")
 		}
 	default:
@@ -184,7 +184,7 @@ func (c *modelCloud) start(old bool) {
 	if old {
 		c.joinOld(n)
 	} else {
-		testkit.Must(c.t, n.db.Join(c.t.Context(), n.id))
+		testkit.Must(c.t, n.db.Owners.Join(c.t.Context(), n.id))
 	}
 	c.work(n)
 	if old && !slices.ContainsFunc(c.running(), func(n *modelNode) bool { return n.deletes }) {
@@ -193,7 +193,7 @@ func (c *modelCloud) start(old bool) {
 }
 
 func (c *modelCloud) report(n *modelNode, ttl time.Duration) {
-	testkit.Must(c.t, n.db.ReportCachingNode(c.t.Context(), registry.CachingNode{ID: n.id, TTL: ttl, AnswersCalls: c.clustered}))
+	testkit.Must(c.t, n.db.Caches.ReportCachingNode(c.t.Context(), registry.CachingNode{ID: n.id, TTL: ttl, AnswersCalls: c.clustered}))
 }
 
 // work has the steps that a node repeats every few seconds.
@@ -201,13 +201,13 @@ func (c *modelCloud) work(n *modelNode) {
 	time.Sleep(time.Millisecond)
 	c.report(n, 90*time.Second)
 	if c.clustered {
-		testkit.Must(c.t, n.db.SaveHeartbeat(c.t.Context(), registry.NodeRow{ID: n.id, Epoch: n.epoch, TTL: 20 * time.Second}))
+		testkit.Must(c.t, n.db.Nodes.SaveHeartbeat(c.t.Context(), registry.NodeRow{ID: n.id, Epoch: n.epoch, TTL: 20 * time.Second}))
 	}
 	if n.old {
 		c.checkOld(n)
 		return
 	}
-	err := n.db.Attend(c.t.Context())
+	err := n.db.Owners.Attend(c.t.Context())
 	if n.deletes = err == nil; !errors.Is(err, registry.ErrPaused) {
 		testkit.Must(c.t, err)
 	}
@@ -226,7 +226,7 @@ func (c *modelCloud) stop(nodes ...*modelNode) {
 	for _, n := range nodes {
 		c.note("%s stops", n.id)
 		if c.clustered {
-			testkit.Must(c.t, n.db.RemoveNode(c.t.Context(), n.id, n.epoch))
+			testkit.Must(c.t, n.db.Nodes.RemoveNode(c.t.Context(), n.id, n.epoch))
 		}
 		c.report(n, 0)
 	}
@@ -235,7 +235,7 @@ func (c *modelCloud) stop(nodes ...*modelNode) {
 		if n.old {
 			c.leaveOld(n)
 		} else {
-			testkit.Must(c.t, n.db.Leave(c.t.Context()))
+			testkit.Must(c.t, n.db.Owners.Leave(c.t.Context()))
 		}
 		if !n.old && n.deletes && time.Since(c.crashed) > 90*time.Second {
 			c.crashed = time.Time{}
@@ -306,11 +306,11 @@ func (c *modelCloud) checkOriginal() {
 	if hasOwner || c.crashed.IsZero() {
 		c.t.Fatal("the original has stopped deleting")
 	}
-	if reason, err := c.db.CheckOwners(c.t.Context()); err != nil || !errors.Is(reason, registry.ErrCopiedDatabase) {
+	if reason, err := c.db.Owners.CheckOwners(c.t.Context()); err != nil || !errors.Is(reason, registry.ErrCopiedDatabase) {
 		c.t.Fatalf("the pause has the reason %v, %v", reason, err)
 	}
 	c.note("claim")
-	_, err := c.open().Claim(c.t.Context())
+	_, err := c.open().Owners.Claim(c.t.Context())
 	testkit.Must(c.t, err)
 	if c.settle(); slices.ContainsFunc(c.running(), isPaused) {
 		c.t.Fatal("the claim has not ended the pause")
@@ -328,7 +328,7 @@ func (c *modelCloud) write(n *modelNode, fn func(w *writer)) {
 
 func (c *modelCloud) joinOld(n *modelNode) {
 	c.write(n, func(w *writer) {
-		now := w.listTime()
+		now := w.owners().listTime()
 		if w.Exec("UPDATE glimpse_members SET since = ? WHERE node = ?", now, n.id) > 0 {
 			return
 		}

@@ -15,28 +15,28 @@ func TestReaperGetsNoPermissionForNeededData(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
 		expectKept := func(name, token string, state registry.UploadState) {
-			may, err := db.ReapUpload(ctx, token)
+			may, err := db.Deletions.ReapUpload(ctx, token)
 			testkit.Must(t, err)
-			if up, _, err := db.LoadUpload(ctx, token); err != nil || may != registry.KeepObject || up.State != state {
+			if up, _, err := db.Uploads.LoadUpload(ctx, token); err != nil || may != registry.KeepObject || up.State != state {
 				t.Errorf("%s: the permission is %d, and the upload is %s: %v", name, may, up.State, err)
 			}
 		}
 		for id, status := range map[string]image.Status{"delayed": image.PendingDelete, "held": image.Deleted} {
 			m := image.Image{ID: id, Status: image.Queued, Visibility: image.Private, DiskFormat: new("raw"), ContainerFormat: new("bare")}
-			_, err := db.Create(ctx, m)
+			_, err := db.Images.Create(ctx, m)
 			testkit.Must(t, err)
-			up, err := db.BeginUpload(ctx, id, "main", "n1")
+			up, err := db.Uploads.BeginUpload(ctx, id, "main", "n1")
 			testkit.Must(t, err)
 			at := image.Secret("file:///" + id + "-" + up.Token)
-			testkit.Must(t, db.SaveLocator(ctx, up.Token, at))
+			testkit.Must(t, db.Uploads.SaveLocator(ctx, up.Token, at))
 			expectKept("running", up.Token, registry.UploadLive)
-			_, err = db.CompleteUpload(ctx, up.Token, registry.Activation{Size: 1, URL: at})
+			_, err = db.Uploads.CompleteUpload(ctx, up.Token, registry.Activation{Size: 1, URL: at})
 			testkit.Must(t, err)
 			expectKept("active", up.Token, registry.UploadDone)
 			if status == image.Deleted {
-				testkit.Must(t, db.HoldImage(ctx, id, "host", false))
+				testkit.Must(t, db.Disks.HoldImage(ctx, id, "host", false))
 			}
-			_, err = db.Update(ctx, id, func(m *image.Image) error { return m.SetStatus(status) })
+			_, err = db.Images.Update(ctx, id, func(m *image.Image) error { return m.SetStatus(status) })
 			testkit.Must(t, err)
 			expectKept(id, up.Token, registry.UploadDone)
 		}
@@ -49,22 +49,22 @@ func TestReaperGetsNoPermissionForDataOfOtherImage(t *testing.T) {
 		db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
 		m := image.Image{ID: "first", Status: image.Queued, Visibility: image.Private}
 		m.DiskFormat, m.ContainerFormat = new("raw"), new("bare")
-		_, err := db.Create(ctx, m)
+		_, err := db.Images.Create(ctx, m)
 		testkit.Must(t, err)
-		up, err := db.BeginUpload(ctx, m.ID, "main", "n1")
+		up, err := db.Uploads.BeginUpload(ctx, m.ID, "main", "n1")
 		testkit.Must(t, err)
 		at := image.Secret("file:///first-" + up.Token)
-		testkit.Must(t, db.SaveLocator(ctx, up.Token, at))
-		_, err = db.CompleteUpload(ctx, up.Token, registry.Activation{Size: 1, URL: at})
+		testkit.Must(t, db.Uploads.SaveLocator(ctx, up.Token, at))
+		_, err = db.Uploads.CompleteUpload(ctx, up.Token, registry.Activation{Size: 1, URL: at})
 		testkit.Must(t, err)
 		m.ID, m.Status, m.Locations = "second", image.Active, []image.Location{{URL: at, Status: string(image.Active)}}
-		_, err = db.Create(ctx, m)
+		_, err = db.Images.Create(ctx, m)
 		testkit.Must(t, err)
 
 		deleteAndReap := func(id string) registry.Disposal {
-			_, err := db.Update(ctx, id, func(m *image.Image) error { return m.SetStatus(image.Deleted) })
+			_, err := db.Images.Update(ctx, id, func(m *image.Image) error { return m.SetStatus(image.Deleted) })
 			testkit.Must(t, err)
-			may, err := db.ReapUpload(ctx, up.Token)
+			may, err := db.Deletions.ReapUpload(ctx, up.Token)
 			testkit.Must(t, err)
 			return may
 		}
@@ -80,8 +80,8 @@ func TestReaperGetsNoPermissionForDataOfOtherImage(t *testing.T) {
 func TestEmptyTablePausesDeletions(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
-		dbtest.Upload(t, db, "a", "key")
-		testkit.Must(t, db.HoldImage(t.Context(), "a", "host", false))
+		dbtest.Upload(t, db.Registry, "a", "key")
+		testkit.Must(t, db.Disks.HoldImage(t.Context(), "a", "host", false))
 		for table, key := range map[string]string{"image_locations": "(PRIMARY KEY (id))", "glimpse_holds": "(PRIMARY KEY (image_id, host))"} {
 			if !db.pool.HasServer() { // only MySQL demands a key, and SQLite does not know this form
 				key = ""
@@ -98,7 +98,7 @@ func TestEmptyTablePausesDeletions(t *testing.T) {
 func TestRestoredDatabaseHasNoOwner(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
-		dbtest.Upload(t, db, "a", "key")
+		dbtest.Upload(t, db.Registry, "a", "key")
 		dbtest.ExecAll(t, db.pool, "DELETE FROM glimpse_uploads")
 		var backup bytes.Buffer
 		_, err := db.Backup(t.Context(), &backup)
@@ -114,13 +114,13 @@ func TestTrialGetsNoPermissionForDeadUpload(t *testing.T) {
 	for _, isTrial := range []bool{false, true} {
 		dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 			db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
-			m := dbtest.CreateImage(t, db, dbtest.NewQueuedImage())
-			up, err := db.BeginUpload(ctx, m.ID, "main", "n1")
+			m := dbtest.CreateImage(t, db.Registry, dbtest.NewQueuedImage())
+			up, err := db.Uploads.BeginUpload(ctx, m.ID, "main", "n1")
 			testkit.Must(t, err)
-			testkit.Must(t, db.SaveLocator(ctx, up.Token, image.Secret("file:///"+m.ID+"-"+up.Token)))
+			testkit.Must(t, db.Uploads.SaveLocator(ctx, up.Token, image.Secret("file:///"+m.ID+"-"+up.Token)))
 			dbtest.ExecAll(t, db.pool, "UPDATE glimpse_uploads SET lease_until = 1")
-			may, err := openDB(t, Config{URL: url, Trial: isTrial}).ReapUpload(ctx, up.Token)
-			status := dbtest.GetImage(t, db, m.ID).Status
+			may, err := openDB(t, Config{URL: url, Trial: isTrial}).Deletions.ReapUpload(ctx, up.Token)
+			status := dbtest.GetImage(t, db.Registry, m.ID).Status
 			if err != nil || (may == registry.KeepObject) != isTrial || status != image.Queued {
 				t.Errorf("trial: %t; the permission is %d, and the image is %s: %v", isTrial, may, status, err)
 			}

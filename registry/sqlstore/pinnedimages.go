@@ -15,7 +15,7 @@ const pinDelay = 10 * time.Second
 const livePins = " FROM glimpse_pinned_images p JOIN images i ON i.id = p.image_id WHERE i.deleted = 0"
 
 // PinImage makes the caches retain an image, and queues it.
-func (db *DB) PinImage(ctx context.Context, imageID string) error {
+func (db *Caches) PinImage(ctx context.Context, imageID string) error {
 	if err := registry.CheckText("id", imageID, engine.IDLength); err != nil {
 		return err
 	}
@@ -32,7 +32,7 @@ func (db *DB) PinImage(ctx context.Context, imageID string) error {
 }
 
 // UnpinImage ends PinImage.
-func (db *DB) UnpinImage(ctx context.Context, imageID string) (found bool, err error) {
+func (db *Caches) UnpinImage(ctx context.Context, imageID string) (found bool, err error) {
 	err = db.write(ctx, "unpin image", func(w *writer) error {
 		if found = w.Exec("DELETE FROM glimpse_pinned_images WHERE image_id = ?", imageID) > 0; found {
 			w.requestReports()
@@ -43,7 +43,7 @@ func (db *DB) UnpinImage(ctx context.Context, imageID string) (found bool, err e
 }
 
 // keysOfOtherPins returns the keys of removals that pinned images use, unless one of these images is itself removed.
-func (db *DB) keysOfOtherPins(ctx context.Context, r registry.CacheRemovals) ([]string, error) {
+func (db *Caches) keysOfOtherPins(ctx context.Context, r registry.CacheRemovals) ([]string, error) {
 	return engine.QueryStrings(ctx, db.pool, "SELECT c.content_key FROM glimpse_content c JOIN image_locations l ON l.id = c.location_id"+
 		" JOIN glimpse_pinned_images p ON p.image_id = l.image_id JOIN images i ON i.id = l.image_id"+
 		" WHERE +l.deleted = 0 AND +i.deleted = 0 AND c.content_key"+engine.InList(r.Keys)+
@@ -51,7 +51,7 @@ func (db *DB) keysOfOtherPins(ctx context.Context, r registry.CacheRemovals) ([]
 }
 
 // PinnedImages returns the ids of the pinned images.
-func (db *DB) PinnedImages(ctx context.Context) ([]string, error) {
+func (db *Caches) PinnedImages(ctx context.Context) ([]string, error) {
 	defer db.pool.Observe("pinned images")()
 	ids, err := engine.QueryStrings(ctx, db.pool, "SELECT i.id"+livePins+" ORDER BY p.added, i.id")
 	return ids, db.pool.Wrap(ctx, "pinned images", err)

@@ -15,20 +15,20 @@ func TestPollsWithoutWorkBeginNoTransaction(t *testing.T) {
 		openSyncedDB(t, Config{URL: url})
 		db := startNode(t, Config{URL: url}, "node")
 		sendBeat(t, db, "node")
-		_, err := db.ClaimTarget(t.Context(), "bus", "other", time.Hour)
+		_, err := db.Events.ClaimTarget(t.Context(), "bus", "other", time.Hour)
 		testkit.Must(t, err)
-		_, err = db.AddHashJob(t.Context(), "image", time.Hour)
+		_, err = db.Hashes.AddHashJob(t.Context(), "image", time.Hour)
 		testkit.Must(t, err)
-		testkit.Must(t, db.QueueImage(t.Context(), "image", 0, "other zone"))
+		testkit.Must(t, db.Caches.QueueImage(t.Context(), "image", 0, "other zone"))
 
 		ctx := registry.WithServiceLease(t.Context(), registry.ServiceLease{Service: "lost", Fence: 1})
-		testkit.Must(t, db.Attend(ctx))
-		testkit.Must(t, db.SaveHeartbeat(ctx, registry.NodeRow{ID: "node", Epoch: 1, TTL: time.Minute}))
+		testkit.Must(t, db.Owners.Attend(ctx))
+		testkit.Must(t, db.Nodes.SaveHeartbeat(ctx, registry.NodeRow{ID: "node", Epoch: 1, TTL: time.Minute}))
 		for name, poll := range map[string]func() (bool, error){
-			"hashes":  func() (ok bool, err error) { _, ok, err = db.ClaimHashJob(ctx, time.Hour); return },
-			"cache":   func() (ok bool, err error) { _, ok, err = db.ClaimCacheJob(ctx, "zone", time.Hour); return },
-			"events":  func() (bool, error) { return db.ClaimTarget(ctx, "bus", "node", time.Hour) },
-			"imports": func() (bool, error) { return db.HasDueImports(ctx, []string{"main"}, []string{"node"}) },
+			"hashes":  func() (ok bool, err error) { _, ok, err = db.Hashes.ClaimHashJob(ctx, time.Hour); return },
+			"cache":   func() (ok bool, err error) { _, ok, err = db.Caches.ClaimCacheJob(ctx, "zone", time.Hour); return },
+			"events":  func() (bool, error) { return db.Events.ClaimTarget(ctx, "bus", "node", time.Hour) },
+			"imports": func() (bool, error) { return db.ImportTasks.HasDueImports(ctx, []string{"main"}, []string{"node"}) },
 		} {
 			if ok, err := poll(); ok || err != nil {
 				t.Errorf("%s: %t, %v", name, ok, err)
@@ -45,7 +45,7 @@ func TestHeartbeatAfterLoadedDumpListsNodeFirst(t *testing.T) {
 		sendBeat(t, db, "node")
 		dbtest.ExecAll(t, db.pool, "DELETE FROM glimpse_members WHERE node = 'node'")
 		sendBeat(t, db, "node")
-		if s, err := db.readStanding(t.Context(), db.pool, db.newUser("node")); err != nil || !s.runs || s.confirmed {
+		if s, err := db.readStanding(t.Context(), db.pool, db.Owners.newUser("node")); err != nil || !s.runs || s.confirmed {
 			t.Errorf("%+v, %v", s, err)
 		}
 	})

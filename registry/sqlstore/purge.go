@@ -26,7 +26,7 @@ type leftover struct {
 }
 
 // conditionOf returns l.where with the time of the database in place of $now.
-func (db *DB) conditionOf(l leftover) string {
+func (db *core) conditionOf(l leftover) string {
 	//mutate:replace proxy/images/operations.TestNameStaysBlockedForLateDeletion db.dialect.CurrentTime() => "9e18"
 	return strings.ReplaceAll(l.where, "$now", db.dialect.CurrentTime())
 }
@@ -74,7 +74,7 @@ var leftovers = []leftover{
 
 // PurgeLeftovers removes Glimpse's rows whose owners no longer exist, or were deleted longer than age ago. It also
 // soft-deletes expired tasks, as Glance does when it lists tasks.
-func (db *DB) PurgeLeftovers(ctx context.Context, age time.Duration) (registry.Report, error) {
+func (db *Purger) PurgeLeftovers(ctx context.Context, age time.Duration) (registry.Report, error) {
 	defer db.pool.Observe("purge leftovers")()
 	var r registry.Report
 	now, err := db.pool.Now(ctx, db.pool)
@@ -99,7 +99,7 @@ func (db *DB) PurgeLeftovers(ctx context.Context, age time.Duration) (registry.R
 		})
 		errs = append(errs, db.pool.Wrap(ctx, "purge leftovers", err))
 	}
-	purgeNodes := func(ctx context.Context) (int, error) { return db.PurgeNodes(ctx, deadNodeAge) }
+	purgeNodes := func(ctx context.Context) (int, error) { return db.nodes.PurgeNodes(ctx, deadNodeAge) }
 	for _, purge := range []func(context.Context) (int, error){
 		db.purgeUndeliverable, db.purgeQuotas, db.purgeCalls, db.bindLocations, db.bindChecksums, purgeNodes,
 	} {
@@ -112,7 +112,7 @@ func (db *DB) PurgeLeftovers(ctx context.Context, age time.Duration) (registry.R
 
 // forEachLeftover calls fn with up to purgeBatch keys at a time, in order. With DISTINCT, MariaDB reads the whole
 // table each time.
-func (db *DB) forEachLeftover(ctx context.Context, l leftover, before time.Time, fn func(keys []string) error) error {
+func (db *core) forEachLeftover(ctx context.Context, l leftover, before time.Time, fn func(keys []string) error) error {
 	//mutate:replace proxy/images/operations.TestHalfLoadedDatabaseDeletesNothing !loaded => !loaded && false
 	if loaded, err := db.seemsLoaded(ctx, l.owner.table); err != nil || !loaded {
 		return err
@@ -148,7 +148,7 @@ func (db *DB) forEachLeftover(ctx context.Context, l leftover, before time.Time,
 const deadTargetAge = 7 * 24 * time.Hour
 
 // purgeUndeliverable removes the events for targets that are no longer configured.
-func (db *DB) purgeUndeliverable(ctx context.Context) (purged int, err error) {
+func (db *Purger) purgeUndeliverable(ctx context.Context) (purged int, err error) {
 	now, err := db.pool.Now(ctx, db.pool)
 	if err != nil {
 		return 0, err
@@ -185,7 +185,7 @@ func (db *DB) purgeUndeliverable(ctx context.Context) (purged int, err error) {
 }
 
 // purgeQuotas removes the rows of projects without images. The next upload creates them again.
-func (db *DB) purgeQuotas(ctx context.Context) (purged int, err error) {
+func (db *Purger) purgeQuotas(ctx context.Context) (purged int, err error) {
 	for _, owned := range []string{"project <> '' AND NOT EXISTS (SELECT 1 FROM images i WHERE i.owner = project", "project = '' AND NOT EXISTS (SELECT 1 FROM images i WHERE i.owner IS NULL"} {
 		n, err := db.runStatement(ctx, "purge leftovers", "DELETE FROM glimpse_quota WHERE "+owned+" AND (i.deleted = 0 OR i.status = 'pending_delete'))"+
 			" AND project NOT IN (SELECT r.project FROM glimpse_reservation r)")
@@ -201,7 +201,7 @@ var errOwned = errors.New("a row is in use again")
 // removeLeftovers removes these rows, or none if a key has a new owner, such as a second image with the same content.
 // It locks the owners last. A transaction that adds an owner also writes the leftover row, so one transaction waits for the
 // other.
-func (db *DB) removeLeftovers(ctx context.Context, l leftover, keys []string) (removed int64, err error) {
+func (db *Purger) removeLeftovers(ctx context.Context, l leftover, keys []string) (removed int64, err error) {
 	args := engine.AppendStrings(nil, keys)
 	where := ""
 	if l.where != "" {
@@ -268,7 +268,7 @@ var softDeletedImages = softDeleted{table: "images", where: " AND r.status <> 'p
 
 // PurgeDeleted removes rows from Glance's tables that were deleted longer than age ago, like glance-manage db purge.
 // With images, it is also like purge_images_table: new images can then have the same ids.
-func (db *DB) PurgeDeleted(ctx context.Context, age time.Duration, images bool) (removed int, err error) {
+func (db *Purger) PurgeDeleted(ctx context.Context, age time.Duration, images bool) (removed int, err error) {
 	defer db.pool.Observe("purge deleted")()
 	tables := softDeletedTables
 	if images {
@@ -301,7 +301,7 @@ func (db *DB) PurgeDeleted(ctx context.Context, age time.Duration, images bool) 
 	return removed, nil
 }
 
-func (db *DB) purgeRows(ctx context.Context, s softDeleted, ids []string) (removed int, err error) {
+func (db *Purger) purgeRows(ctx context.Context, s softDeleted, ids []string) (removed int, err error) {
 	err = db.write(ctx, "purge deleted", func(w *writer) error {
 		args := engine.AppendStrings(nil, ids)
 		if s.info != "" {

@@ -31,18 +31,18 @@ func counts(t *testing.T, db *DB) map[string]string {
 func TestPurgeRemovesRowsOfDeletedImages(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
-		dbtest.Upload(t, db, "kept", "shared key")
+		dbtest.Upload(t, db.Registry, "kept", "shared key")
 		want := counts(t, db)
 		for i := range 3 {
-			dbtest.Upload(t, db, fmt.Sprint("deleted", i), "shared key")
-			dbtest.Upload(t, db, fmt.Sprint("purged", i), fmt.Sprint("key ", i))
+			dbtest.Upload(t, db.Registry, fmt.Sprint("deleted", i), "shared key")
+			dbtest.Upload(t, db.Registry, fmt.Sprint("purged", i), fmt.Sprint("key ", i))
 			for _, name := range []string{"deleted", "purged"} {
-				testkit.Must(t, db.PinImage(t.Context(), fmt.Sprint(name, i)))
+				testkit.Must(t, db.Caches.PinImage(t.Context(), fmt.Sprint(name, i)))
 			}
 		}
 		deleted := func(m *image.Image) error { m.Status = image.Deleted; return nil }
 		for i := range 3 {
-			if _, err := db.Update(t.Context(), fmt.Sprint("deleted", i), deleted); err != nil {
+			if _, err := db.Images.Update(t.Context(), fmt.Sprint("deleted", i), deleted); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -57,30 +57,30 @@ func TestPurgeRemovesRowsOfDeletedImages(t *testing.T) {
 			}
 		}
 		// The reaper has yet to remove the data, and finds it by the rows of uploads.
-		if _, err := db.PurgeLeftovers(t.Context(), 0); err != nil {
+		if _, err := db.Purger.PurgeLeftovers(t.Context(), 0); err != nil {
 			t.Fatal(err)
 		}
-		late, err := db.UploadsToClean(t.Context(), 100, registry.StoreAccess{})
+		late, err := db.Deletions.UploadsToClean(t.Context(), 100, registry.StoreAccess{})
 		if err != nil || len(late) != 6 {
 			t.Fatalf("%d uploads of deleted images are left, %v", len(late), err)
 		}
 		for _, up := range late {
-			testkit.Must(t, db.AbortUpload(t.Context(), up.Token, true))
+			testkit.Must(t, db.Uploads.AbortUpload(t.Context(), up.Token, true))
 		}
-		if _, err := db.PurgeLeftovers(t.Context(), time.Hour); err != nil {
+		if _, err := db.Purger.PurgeLeftovers(t.Context(), time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		if n := counts(t, db)[engine.TablePrefix+"uploads"]; n != "4" {
 			t.Errorf("%s uploads, want those of the kept image and of the ones deleted less than an hour ago", n)
 		}
-		r, err := db.PurgeLeftovers(t.Context(), 0)
+		r, err := db.Purger.PurgeLeftovers(t.Context(), 0)
 		if err != nil || r.Done == 0 {
 			t.Fatal(r, err)
 		}
 		if d := cmp.Diff(want, counts(t, db)); d != "" {
 			t.Error(d)
 		}
-		if _, ok, err := db.ManifestSegment(t.Context(), "shared key", 1); err != nil || !ok {
+		if _, ok, err := db.Hashes.ManifestSegment(t.Context(), "shared key", 1); err != nil || !ok {
 			t.Errorf("the manifest of the kept image: %v, %v", ok, err)
 		}
 	})
@@ -141,9 +141,9 @@ func TestPurgeRemovesRowsWithoutUse(t *testing.T) {
 		insert("INSERT INTO glimpse_quota (project, checks) VALUES ('', 1), ('empty', 1), ('used', 1), ('uploads', 1)")
 		insert("INSERT INTO glimpse_reservation (token, project, bytes) VALUES ('t', 'uploads', 1)")
 		owner := "used"
-		m, err := db.Create(t.Context(), image.Image{ID: "image", Owner: &owner, Status: image.Queued, Visibility: image.Private})
+		m, err := db.Images.Create(t.Context(), image.Image{ID: "image", Owner: &owner, Status: image.Queued, Visibility: image.Private})
 		testkit.Must(t, err)
-		if _, err := db.BeginUpload(t.Context(), m.ID, "main", "n1"); err != nil {
+		if _, err := db.Uploads.BeginUpload(t.Context(), m.ID, "main", "n1"); err != nil {
 			t.Fatal(err)
 		}
 		insert("UPDATE glimpse_uploads SET token = 't'")
@@ -152,7 +152,7 @@ func TestPurgeRemovesRowsWithoutUse(t *testing.T) {
 			insert("INSERT INTO tasks (id, type, status, owner, expires_at, created_at, deleted) VALUES (?, '', 'success', '', ?, ?, 0)", fmt.Sprint(i), db.dialect.FormatTime(time.Now()), db.dialect.FormatTime(time.Now()))
 			insert("INSERT INTO task_info (task_id) VALUES (?)", fmt.Sprint(i))
 		}
-		if _, err := db.PurgeLeftovers(t.Context(), time.Hour); err != nil {
+		if _, err := db.Purger.PurgeLeftovers(t.Context(), time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		for query, want := range map[string][]string{
@@ -166,10 +166,10 @@ func TestPurgeRemovesRowsWithoutUse(t *testing.T) {
 				t.Errorf("%s: %v %v, want %v", query, got, err, want)
 			}
 		}
-		if n, err := db.PurgeDeleted(t.Context(), time.Hour, true); err != nil || n != 0 {
+		if n, err := db.Purger.PurgeDeleted(t.Context(), time.Hour, true); err != nil || n != 0 {
 			t.Errorf("%d rows were removed early, %v", n, err)
 		}
-		if n, err := db.PurgeDeleted(t.Context(), 0, true); err != nil || n != 3 {
+		if n, err := db.Purger.PurgeDeleted(t.Context(), 0, true); err != nil || n != 3 {
 			t.Errorf("%d rows were removed, want 3 tasks: %v", n, err)
 		}
 	})
@@ -179,15 +179,15 @@ func TestPurgeOfGlancesTablesKeepsRowsInUse(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
 		for id, status := range map[string]image.Status{"active": "", "deleted": image.Deleted, "pending": image.PendingDelete, "has data": image.Deleted} {
-			dbtest.Upload(t, db, id, id)
-			if _, err := db.Update(t.Context(), id, func(m *image.Image) error {
+			dbtest.Upload(t, db.Registry, id, id)
+			if _, err := db.Images.Update(t.Context(), id, func(m *image.Image) error {
 				m.Tags, m.Properties = []string{"a"}, map[string]string{"b": "c"}
 				return nil
 			}); err != nil {
 				t.Fatal(err)
 			}
 			if status != "" {
-				if _, err := db.Update(t.Context(), id, func(m *image.Image) error { m.Status = status; return nil }); err != nil {
+				if _, err := db.Images.Update(t.Context(), id, func(m *image.Image) error { m.Status = status; return nil }); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -196,7 +196,7 @@ func TestPurgeOfGlancesTablesKeepsRowsInUse(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, images := range []bool{false, true} {
-			if _, err := db.PurgeDeleted(t.Context(), 0, images); err != nil {
+			if _, err := db.Purger.PurgeDeleted(t.Context(), 0, images); err != nil {
 				t.Fatal(err)
 			}
 			for _, table := range []string{"image_tags", "image_properties", "image_locations"} {
@@ -212,7 +212,7 @@ func TestPurgeOfGlancesTablesKeepsRowsInUse(t *testing.T) {
 				t.Errorf("images: %v %v, want %v", got, err, want)
 			}
 		}
-		if m, err := db.RestoreImage(t.Context(), "pending"); err != nil || len(m.Locations) != 1 || len(m.Tags) != 1 || len(m.Properties) != 1 {
+		if m, err := db.Deletions.RestoreImage(t.Context(), "pending"); err != nil || len(m.Locations) != 1 || len(m.Tags) != 1 || len(m.Properties) != 1 {
 			t.Errorf("the restored image: %+v %v", m, err)
 		}
 	})
@@ -223,7 +223,7 @@ func TestPurgeOfGlancesTablesKeepsRowsInUse(t *testing.T) {
 func TestReusedLocationIDHasNoHistory(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
-		old := dbtest.Upload(t, db, "old", "old key").Locations[0].ID
+		old := dbtest.Upload(t, db.Registry, "old", "old key").Locations[0].ID
 		for _, table := range []string{"image_locations", "glimpse_location_identity"} { // earlier versions store no identity
 			if _, err := db.pool.Exec("DELETE FROM " + table); err != nil {
 				t.Fatal(err)
@@ -234,22 +234,22 @@ func TestReusedLocationIDHasNoHistory(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := db.Create(t.Context(), image.Image{
+		if _, err := db.Images.Create(t.Context(), image.Image{
 			ID: "new", Status: image.Active, Visibility: image.Private, Locations: []image.Location{{URL: "http://h/new"}},
 		}); err != nil {
 			t.Fatal(err)
 		}
-		m, err := db.Get(t.Context(), "new")
+		m, err := db.Images.Get(t.Context(), "new")
 		if err != nil || m.Locations[0].ID != old {
 			t.Fatalf("the new location has the id %d, want %d (%v)", m.Locations[0].ID, old, err)
 		}
-		if c, ok, err := db.VerifiedContent(t.Context(), old); ok || err != nil {
+		if c, ok, err := db.Hashes.VerifiedContent(t.Context(), old); ok || err != nil {
 			t.Errorf("the new location has the content of the old one: %+v %v", c, err)
 		}
-		if p, ok, err := db.LoadPin(t.Context(), old); ok || err != nil {
+		if p, ok, err := db.Hashes.LoadPin(t.Context(), old); ok || err != nil {
 			t.Errorf("the new location has the size of the old one: %+v %v", p, err)
 		}
-		if node, err := db.Holder(t.Context(), old); node != "" || err != nil {
+		if node, err := db.Inventory.Holder(t.Context(), old); node != "" || err != nil {
 			t.Errorf("the new location is on node %q, %v", node, err)
 		}
 	})
@@ -262,25 +262,25 @@ func TestPurgeEndsOnlyOldDeletionsOfUnfoundFiles(t *testing.T) {
 			"lost": registry.UnknownNode, "restorable": registry.UnknownNode, "found": "n1",
 		} {
 			at := image.Secret("file:///images/" + id)
-			_, err := db.Create(ctx, image.Image{
+			_, err := db.Images.Create(ctx, image.Image{
 				ID: id, Status: image.Active, Visibility: image.Private, Locations: []image.Location{{URL: at}},
 			})
 			testkit.Must(t, err)
-			testkit.Must(t, db.AdoptObject(ctx, id, "main", node, at))
+			testkit.Must(t, db.Deletions.AdoptObject(ctx, id, "main", node, at))
 			status := map[bool]image.Status{false: image.Deleted, true: image.PendingDelete}[id == "restorable"]
-			_, err = db.Update(ctx, id, func(m *image.Image) error { return m.SetStatus(status) })
+			_, err = db.Images.Update(ctx, id, func(m *image.Image) error { return m.SetStatus(status) })
 			testkit.Must(t, err)
 		}
-		if ended, err := db.AbandonUnfoundFiles(ctx, time.Hour); len(ended) > 0 || err != nil {
+		if ended, err := db.Deletions.AbandonUnfoundFiles(ctx, time.Hour); len(ended) > 0 || err != nil {
 			t.Errorf("a new deletion: %v, %v", ended, err)
 		}
-		if all, err := db.UnfoundFiles(ctx); len(all) != 1 || all[0].ImageID != "lost" {
+		if all, err := db.Deletions.UnfoundFiles(ctx); len(all) != 1 || all[0].ImageID != "lost" {
 			t.Errorf("%v, %v", all, err)
 		}
-		if ended, err := db.AbandonUnfoundFiles(ctx, -time.Minute); len(ended) != 1 || err != nil {
+		if ended, err := db.Deletions.AbandonUnfoundFiles(ctx, -time.Minute); len(ended) != 1 || err != nil {
 			t.Errorf("%v, %v", ended, err)
 		}
-		_, err := db.PurgeDeleted(ctx, -time.Minute, true)
+		_, err := db.Purger.PurgeDeleted(ctx, -time.Minute, true)
 		testkit.Must(t, err)
 		left, err := engine.QueryStrings(ctx, db.pool, "SELECT id FROM images ORDER BY id")
 		if !slices.Equal(left, []string{"found", "restorable"}) {

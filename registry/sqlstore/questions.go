@@ -26,7 +26,7 @@ const (
 func questionName(expiry time.Time) string { return fmt.Sprintf("ask%012d", expiry.Unix()) }
 
 // Ask stores a question for all nodes, and returns its id. The caller ends it with EndQuestion.
-func (db *DB) Ask(ctx context.Context, text string) (id string, err error) {
+func (db *Questions) Ask(ctx context.Context, text string) (id string, err error) {
 	err = db.write(ctx, "ask nodes", func(w *writer) error {
 		id = questionName(w.Now().Add(questionLife)) + "-" + engine.NewToken()
 		w.Exec("INSERT INTO glimpse_setting (name, value) VALUES (?, ?)", id, text)
@@ -36,7 +36,7 @@ func (db *DB) Ask(ctx context.Context, text string) (id string, err error) {
 }
 
 // Answers returns the answers to a question, by the id of their node.
-func (db *DB) Answers(ctx context.Context, question string) (map[string]string, error) {
+func (db *Questions) Answers(ctx context.Context, question string) (map[string]string, error) {
 	answers := map[string]string{}
 	const query = "SELECT name, value FROM glimpse_setting WHERE name > ? AND name < ?"
 	for c, err := range engine.ReadRows(ctx, db.pool, query, question+":", question+";") {
@@ -49,20 +49,20 @@ func (db *DB) Answers(ctx context.Context, question string) (map[string]string, 
 }
 
 // EndQuestion removes a question and its answers.
-func (db *DB) EndQuestion(ctx context.Context, question string) error {
+func (db *Questions) EndQuestion(ctx context.Context, question string) error {
 	_, err := db.runStatement(ctx, "end question",
 		"DELETE FROM glimpse_setting WHERE name >= ? AND name < ?", question, question+";")
 	return err
 }
 
 // Asked gets a value when Attend has noticed a question. So nodes need no further regular query.
-func (db *DB) Asked() <-chan struct{} { return db.asked }
+func (db *Questions) Asked() <-chan struct{} { return db.asked }
 
 // NoteQuestion gives Asked a value at once.
-func (db *DB) NoteQuestion() { pause.Wake(db.asked) }
+func (db *Questions) NoteQuestion() { pause.Wake(db.asked) }
 
 // TakeQuestions returns the questions that a node has not seen yet, by their ids. It gives each an empty answer.
-func (db *DB) TakeQuestions(ctx context.Context, node string) (taken map[string]string, err error) {
+func (db *Questions) TakeQuestions(ctx context.Context, node string) (taken map[string]string, err error) {
 	err = db.write(ctx, "take questions", func(w *writer) error {
 		names, err := engine.QueryStrings(ctx, w, "SELECT name FROM glimpse_setting WHERE "+isQuestionRow)
 		exists, now := toSet(names), questionName(w.Now())
@@ -81,7 +81,7 @@ func (db *DB) TakeQuestions(ctx context.Context, node string) (taken map[string]
 }
 
 // Answer stores the answer of a node to a question that it has taken, unless the question has ended.
-func (db *DB) Answer(ctx context.Context, question, node, text string) error {
+func (db *Questions) Answer(ctx context.Context, question, node, text string) error {
 	_, err := db.runStatement(ctx, "answer question",
 		"UPDATE glimpse_setting SET value = ? WHERE name = ?", text, question+":"+node)
 	return err
@@ -89,7 +89,7 @@ func (db *DB) Answer(ctx context.Context, question, node, text string) error {
 
 // RunningNodes is LiveNodes plus the nodes without a cluster, whose rows have only the id. Such a node sends no
 // heartbeats. So it counts for a minute after its start, and until the last report about its cache expires.
-func (db *DB) RunningNodes(ctx context.Context) ([]registry.NodeRow, error) {
+func (db *Questions) RunningNodes(ctx context.Context) ([]registry.NodeRow, error) {
 	defer db.pool.Observe("running nodes")()
 	now := db.dialect.CurrentTime()
 	all, err := engine.QueryRows(ctx, db.pool, parseNode, "SELECT "+nodeColumns+" FROM glimpse_nodes n"+

@@ -21,32 +21,32 @@ func TestEachNodeTakesAQuestionOnce(t *testing.T) {
 			}
 		}
 		isAsked := func() (bool, error) {
-			_ = db.Attend(ctx) // the result is about deletions
+			_ = db.Owners.Attend(ctx) // the result is about deletions
 			select {
-			case <-db.Asked():
+			case <-db.Questions.Asked():
 				return true, nil
 			default:
 				return false, nil
 			}
 		}
-		countNodes := func() (int, error) { all, err := db.RunningNodes(ctx); return len(all), err }
-		testkit.Must(t, db.Join(ctx, "a"))
+		countNodes := func() (int, error) { all, err := db.Questions.RunningNodes(ctx); return len(all), err }
+		testkit.Must(t, db.Owners.Join(ctx, "a"))
 		expect("1")(countNodes())
 		expect("false")(isAsked())
-		_, err := db.InitSetting(ctx, questionName(time.Now().Add(-time.Hour))+"-killed", "old")
+		_, err := db.Settings.InitSetting(ctx, questionName(time.Now().Add(-time.Hour))+"-killed", "old")
 		testkit.Must(t, err)
-		id, err := db.Ask(ctx, "why")
+		id, err := db.Questions.Ask(ctx, "why")
 		testkit.Must(t, err)
 		expect("true")(isAsked())
-		expect("map[" + id + ":why]")(db.TakeQuestions(ctx, "a"))
-		expect("map[]")(db.TakeQuestions(ctx, "a"))
-		expect("map[" + id + ":why]")(db.TakeQuestions(ctx, "b"))
-		testkit.Must(t, db.Answer(ctx, id, "a", "because"))
-		expect("map[a:because b:]")(db.Answers(ctx, id))
-		testkit.Must(t, db.EndQuestion(ctx, id))
-		testkit.Must(t, db.Answer(ctx, id, "b", "late"))
+		expect("map[" + id + ":why]")(db.Questions.TakeQuestions(ctx, "a"))
+		expect("map[]")(db.Questions.TakeQuestions(ctx, "a"))
+		expect("map[" + id + ":why]")(db.Questions.TakeQuestions(ctx, "b"))
+		testkit.Must(t, db.Questions.Answer(ctx, id, "a", "because"))
+		expect("map[a:because b:]")(db.Questions.Answers(ctx, id))
+		testkit.Must(t, db.Questions.EndQuestion(ctx, id))
+		testkit.Must(t, db.Questions.Answer(ctx, id, "b", "late"))
 		expect("false")(isAsked())
-		testkit.Must(t, db.Leave(ctx))
+		testkit.Must(t, db.Owners.Leave(ctx))
 		expect("0")(countNodes())
 	})
 }

@@ -24,7 +24,7 @@ func ownedBy(project string) engine.Clause {
 }
 
 // Usage returns the storage of a project.
-func (db *DB) Usage(ctx context.Context, project string) (u registry.Usage, err error) {
+func (db *Images) Usage(ctx context.Context, project string) (u registry.Usage, err error) {
 	defer db.pool.Observe("usage")()
 	owned := ownedBy(project)
 	err = db.pool.QueryRowContext(ctx, "SELECT COALESCE(SUM("+storedBytes+"), 0), COUNT(*),"+
@@ -35,7 +35,9 @@ func (db *DB) Usage(ctx context.Context, project string) (u registry.Usage, err 
 }
 
 // ReserveStorage reserves storage for a running upload.
-func (db *DB) ReserveStorage(ctx context.Context, r registry.Reservation) (granted, free int64, ok bool, err error) {
+func (db *Images) ReserveStorage(
+	ctx context.Context, r registry.Reservation,
+) (granted, free int64, ok bool, err error) {
 	if err := errors.Join(registry.CheckText("Token", r.Token, 32), registry.CheckText("Project", r.Project, 255)); err != nil {
 		return 0, 0, false, err
 	}

@@ -26,16 +26,16 @@ func BenchmarkReserveStorage(b *testing.B) {
 			}
 			addActiveImages(b, db, "p", images)
 			owner := "p"
-			m, err := db.Create(b.Context(), image.Image{ID: "new", Status: image.Queued, Visibility: image.Private, Owner: &owner})
+			m, err := db.Images.Create(b.Context(), image.Image{ID: "new", Status: image.Queued, Visibility: image.Private, Owner: &owner})
 			if err != nil {
 				b.Fatal(err)
 			}
-			up, err := db.BeginUpload(b.Context(), m.ID, "main", "n")
+			up, err := db.Uploads.BeginUpload(b.Context(), m.ID, "main", "n")
 			if err != nil {
 				b.Fatal(err)
 			}
 			for b.Loop() {
-				if _, _, ok, err := db.ReserveStorage(b.Context(), registry.Reservation{Token: up.Token, Project: "p", Min: 1, Max: 1, Quota: 1 << 40}); !ok || err != nil {
+				if _, _, ok, err := db.Images.ReserveStorage(b.Context(), registry.Reservation{Token: up.Token, Project: "p", Min: 1, Max: 1, Quota: 1 << 40}); !ok || err != nil {
 					b.Fatal(ok, err)
 				}
 			}

@@ -14,7 +14,7 @@ import (
 )
 
 var quotaTests = testGroup{
-	"concurrent reservations stay within the quota": func(t *testing.T, r registry.Registry) {
+	"concurrent reservations stay within the quota": func(t *testing.T, r testRegistry) {
 		project := uuid.New().String()
 		var ups []registry.Upload
 		for range 8 {
@@ -40,7 +40,7 @@ var quotaTests = testGroup{
 			t.Errorf("%d bytes were granted, want 100", sum.Load())
 		}
 	},
-	"a repeated reservation counts once": func(t *testing.T, r registry.Registry) {
+	"a repeated reservation counts once": func(t *testing.T, r testRegistry) {
 		project := uuid.New().String()
 		q := registry.Reservation{Token: beginProjectUpload(t, r, project).Token, Project: project, Min: 60, Max: 60, Quota: 100}
 		for range 2 { // the answer to the first call was lost
@@ -53,7 +53,7 @@ var quotaTests = testGroup{
 			t.Errorf("another upload: %v with %d bytes free, want 40", ok, free)
 		}
 	},
-	"the end of an upload replaces its reservation": func(t *testing.T, r registry.Registry) {
+	"the end of an upload replaces its reservation": func(t *testing.T, r testRegistry) {
 		project := uuid.New().String()
 		free := func() int64 {
 			t.Helper()
@@ -78,7 +78,7 @@ var quotaTests = testGroup{
 			t.Errorf("after the deletion %d bytes are free, want 100", free())
 		}
 	},
-	"usage counts images as in Glance": func(t *testing.T, r registry.Registry) {
+	"usage counts images as in Glance": func(t *testing.T, r testRegistry) {
 		project := uuid.New().String()
 		m := activate(t, r, beginProjectUpload(t, r, project), 10)
 		updateImage(t, r, m.ID, func(m *image.Image) {
@@ -99,7 +99,7 @@ var quotaTests = testGroup{
 			t.Errorf("a project without images: %+v %v", u, err)
 		}
 	},
-	"an additional location must fit": func(t *testing.T, r registry.Registry) {
+	"an additional location must fit": func(t *testing.T, r testRegistry) {
 		m := activate(t, r, beginProjectUpload(t, r, uuid.New().String()), 10)
 		add := func(m *image.Image) error {
 			m.Locations = append(m.Locations, image.Location{URL: "file:///more", Status: "active"})
@@ -121,7 +121,7 @@ var quotaTests = testGroup{
 			t.Errorf("got error %v", err)
 		}
 	},
-	"a soft limit may be exceeded once": func(t *testing.T, r registry.Registry) {
+	"a soft limit may be exceeded once": func(t *testing.T, r testRegistry) {
 		project := uuid.New().String()
 		q := registry.Reservation{Project: project, Max: 60, Quota: 100, MayOvershoot: true}
 		for i, want := range []bool{true, true, false} {
@@ -131,7 +131,7 @@ var quotaTests = testGroup{
 			}
 		}
 	},
-	"reservations of other projects and nobody's stay": func(t *testing.T, r registry.Registry) {
+	"reservations of other projects and nobody's stay": func(t *testing.T, r testRegistry) {
 		for _, project := range []string{uuid.New().String(), uuid.New().String(), ""} {
 			q := registry.Reservation{Token: beginProjectUpload(t, r, project).Token, Project: project, Min: 60, Max: 60, Quota: 100}
 			if _, free, ok := reserve(t, r, q); !ok || free != 100 {

@@ -11,7 +11,7 @@ import (
 )
 
 // ReleaseObject records that an image does not need an object any more.
-func (db *DB) ReleaseObject(ctx context.Context, imageID, store, node string, at image.Secret) (up registry.Upload, err error) {
+func (db *Deletions) ReleaseObject(ctx context.Context, imageID, store, node string, at image.Secret) (up registry.Upload, err error) {
 	err = db.write(ctx, "release object", func(w *writer) (err error) {
 		up, err = w.releaseObject(imageID, store, node, at)
 		return err
@@ -37,7 +37,7 @@ func (w *writer) releaseObject(imageID, store, node string, at image.Secret) (re
 }
 
 // ReleaseForeign records that an image does not need an object any more that a user has named.
-func (db *DB) ReleaseForeign(ctx context.Context, imageID, store, node string, at image.Secret) (up registry.Upload, err error) {
+func (db *Deletions) ReleaseForeign(ctx context.Context, imageID, store, node string, at image.Secret) (up registry.Upload, err error) {
 	err = db.write(ctx, "release foreign object", func(w *writer) error {
 		all, err := db.uploadsOf(ctx, w, imageID, registry.UploadForeign)
 		if i := slices.IndexFunc(all, func(up registry.Upload) bool { return up.Locator == at }); i >= 0 {
@@ -51,7 +51,7 @@ func (db *DB) ReleaseForeign(ctx context.Context, imageID, store, node string, a
 }
 
 // AddOrphan records an object to which no location refers.
-func (db *DB) AddOrphan(ctx context.Context, imageID, store, node string, at image.Secret) error {
+func (db *Deletions) AddOrphan(ctx context.Context, imageID, store, node string, at image.Secret) error {
 	return db.write(ctx, "note orphan", func(w *writer) error {
 		up, err := w.releaseObject(imageID, store, node, at)
 		if err == nil {
@@ -62,7 +62,7 @@ func (db *DB) AddOrphan(ctx context.Context, imageID, store, node string, at ima
 }
 
 // AdoptObject records an object that another service has written as a complete upload.
-func (db *DB) AdoptObject(ctx context.Context, imageID, store, node string, at image.Secret) error {
+func (db *Deletions) AdoptObject(ctx context.Context, imageID, store, node string, at image.Secret) error {
 	known, err := db.uploadsOf(ctx, db.pool, imageID, registry.UploadDone)
 	if err != nil {
 		return db.pool.Wrap(ctx, "adopt object", err)
@@ -84,30 +84,30 @@ func (w *writer) insertEndedUpload(state registry.UploadState, imageID, store, n
 }
 
 // UploadExists reports whether there is an upload with this token.
-func (db *DB) UploadExists(ctx context.Context, token string) (is bool, err error) {
+func (db *Deletions) UploadExists(ctx context.Context, token string) (is bool, err error) {
 	err = db.write(ctx, "upload attempted", func(w *writer) error {
 		_, err := w.loadUpload(token, false)
 		is = err == nil
-		return w.checkDeleter()
+		return w.owners().checkDeleter()
 	})
 	return is, err
 }
 
 // UploadNode returns the node that uploaded the data of the image.
-func (db *DB) UploadNode(ctx context.Context, imageID string) (node string, err error) {
+func (db *Deletions) UploadNode(ctx context.Context, imageID string) (node string, err error) {
 	defer db.pool.Observe("uploader")()
 	err = db.pool.QueryRowContext(ctx, "SELECT node FROM glimpse_uploads WHERE image_id = ? AND state = ? ORDER BY id LIMIT 1", imageID, string(registry.UploadDone)).Scan(&node)
 	return node, db.pool.IgnoreNoRows(ctx, "uploader", err)
 }
 
 // IsReferenced reports whether any image may need the object at this location.
-func (db *DB) IsReferenced(ctx context.Context, at image.Location) (is bool, err error) {
+func (db *Deletions) IsReferenced(ctx context.Context, at image.Location) (is bool, err error) {
 	twins, err := db.Twins(ctx, at)
 	return sharesObject(twins, at), err
 }
 
 // IsReferencedByOthers also counts deleted images if their data still exists.
-func (db *DB) IsReferencedByOthers(ctx context.Context, at image.Location, owner string) (is bool, err error) {
+func (db *Deletions) IsReferencedByOthers(ctx context.Context, at image.Location, owner string) (is bool, err error) {
 	err = db.write(ctx, "location named by others", func(w *writer) (err error) {
 		ofOthers := engine.Clause{SQL: usedLocations + " AND (i.owner IS NULL OR i.owner <> ?)", Args: []any{owner}}
 		twins, err := w.findTwins(at, ofOthers)
@@ -119,7 +119,7 @@ func (db *DB) IsReferencedByOthers(ctx context.Context, at image.Location, owner
 
 // mayHaveKey selects all locations l that may have one of the keys, for the caller to decrypt and compare. Most contain
 // the key as it is. The search may read all locations, so it compares bytes, not characters.
-func (db *DB) mayHaveKey(keys ...string) engine.Clause {
+func (db *core) mayHaveKey(keys ...string) engine.Clause {
 	text := db.dialect.TextBytes("l.value")
 	return engine.Clause{
 		SQL: "(" + strings.Repeat("INSTR("+text+", ?) > 0 OR ", len(keys)) + "INSTR(" + text + ", '://') = 0" +

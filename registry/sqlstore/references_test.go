@@ -26,21 +26,21 @@ func TestObjectIsReferencedUnderOtherURLs(t *testing.T) {
 				{"rbd://" + id, "rbd://f/images/" + id + "/snap", true},
 				{"swift+config://ref1/images/" + id, "swift+https://p%3Au:k@keystone/v3/images/" + id, true},
 			} {
-				m, err := db.Create(t.Context(), newImageAt(image.Secret(c.stored)))
+				m, err := db.Images.Create(t.Context(), newImageAt(image.Secret(c.stored)))
 				testkit.Must(t, err)
 				at := image.LocationIn("main", image.Secret(c.removed))
-				if is, err := db.IsReferenced(t.Context(), at); err != nil || is != c.want {
+				if is, err := db.Deletions.IsReferenced(t.Context(), at); err != nil || is != c.want {
 					t.Errorf("%s for %s, encrypted=%t: %v %v", c.removed, c.stored, encryptionKey != "", is, err)
 				}
 				// The upload of the image is found too.
-				testkit.Must(t, db.AdoptObject(t.Context(), m.ID, "main", "n1", image.Secret(c.stored)))
-				if found, err := db.MarkForDeletion(t.Context(), m.ID, at); err != nil || found != c.want {
+				testkit.Must(t, db.Deletions.AdoptObject(t.Context(), m.ID, "main", "n1", image.Secret(c.stored)))
+				if found, err := db.Uploads.MarkForDeletion(t.Context(), m.ID, at); err != nil || found != c.want {
 					t.Errorf("the upload of %s for %s: %v %v", c.removed, c.stored, found, err)
 				}
-				if _, err := db.Update(t.Context(), m.ID, func(m *image.Image) error { return m.SetStatus(image.Deleted) }); err != nil {
+				if _, err := db.Images.Update(t.Context(), m.ID, func(m *image.Image) error { return m.SetStatus(image.Deleted) }); err != nil {
 					t.Fatal(err)
 				}
-				if is, err := db.IsReferenced(t.Context(), at); err != nil || is {
+				if is, err := db.Deletions.IsReferenced(t.Context(), at); err != nil || is {
 					t.Errorf("%s is in use after the deletion of its image: %v", c.removed, err)
 				}
 			}
@@ -52,18 +52,18 @@ func TestObjectIsReferencedUnderOtherURLs(t *testing.T) {
 func TestUndecryptableLocationsKeepAllData(t *testing.T) {
 	url := "sqlite:" + t.TempDir() + "/x.db"
 	encrypted := openSyncedDB(t, Config{URL: url, EncryptionKey: dbtest.Key})
-	m, err := encrypted.Create(t.Context(), newImageAt("rbd://f/images/x/snap"))
+	m, err := encrypted.Images.Create(t.Context(), newImageAt("rbd://f/images/x/snap"))
 	testkit.Must(t, err)
 	for _, other := range []string{"", strings.Repeat("k", 32)} {
 		db := openSyncedDB(t, Config{URL: url, EncryptionKey: other})
-		if is, err := db.IsReferenced(t.Context(), image.LocationIn("main", "rbd://f/images/x/snap")); err != nil || !is {
+		if is, err := db.Deletions.IsReferenced(t.Context(), image.LocationIn("main", "rbd://f/images/x/snap")); err != nil || !is {
 			t.Errorf("with the key %q: %v %v", other, is, err)
 		}
 	}
-	if _, err := encrypted.Update(t.Context(), m.ID, func(m *image.Image) error { return m.SetStatus(image.Deleted) }); err != nil {
+	if _, err := encrypted.Images.Update(t.Context(), m.ID, func(m *image.Image) error { return m.SetStatus(image.Deleted) }); err != nil {
 		t.Fatal(err)
 	}
-	if is, err := encrypted.IsReferenced(t.Context(), image.LocationIn("main", "rbd://f/images/x/snap")); err != nil || is {
+	if is, err := encrypted.Deletions.IsReferenced(t.Context(), image.LocationIn("main", "rbd://f/images/x/snap")); err != nil || is {
 		t.Error(is, err)
 	}
 }

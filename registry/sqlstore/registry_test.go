@@ -21,17 +21,41 @@ const (
 	expiringLease = time.Millisecond
 )
 
+// testRegistry is a registry, possibly with wrappers, and the parts of its database that no wrapper covers.
+type testRegistry struct {
+	registry.Registry
+	otherParts
+}
+
+type otherParts struct {
+	engine.Server
+	registry.Metadefs
+	*Audits
+	*Caches
+	*Events
+	*Inventory
+	*Nodes
+	*Settings
+}
+
+func withOtherParts(r registry.Registry, db *DB) testRegistry {
+	other := otherParts{db.Server, db.Metadefs, db.Audits, db.Caches, db.Events, db.Inventory, db.Nodes, db.Settings}
+	return testRegistry{r, other}
+}
+
 // testGroup has tests that share a registry. Each test creates its own images.
-type testGroup map[string]func(t *testing.T, r registry.Registry)
+type testGroup map[string]func(t *testing.T, r testRegistry)
 
 // openRegistry returns an empty registry with this upload lease.
-type openRegistry func(t *testing.T, lease time.Duration) registry.Registry
+type openRegistry func(t *testing.T, lease time.Duration) testRegistry
 
 func TestConformance(t *testing.T) {
 	for _, name := range dbtest.EngineNames() {
 		t.Run(name, func(t *testing.T) {
-			testConformance(t, func(t *testing.T, lease time.Duration) registry.Registry {
-				return openSyncedDB(t, Config{URL: dbtest.NewSyncedURL(t, name), UploadLease: lease, EventTargets: dbtest.EventTargets})
+			testConformance(t, func(t *testing.T, lease time.Duration) testRegistry {
+				url := dbtest.NewSyncedURL(t, name)
+				db := openSyncedDB(t, Config{URL: url, UploadLease: lease, EventTargets: dbtest.EventTargets})
+				return withOtherParts(db.Registry, db)
 			})
 		})
 	}
@@ -40,21 +64,21 @@ func TestConformance(t *testing.T) {
 // Nothing depends on how URLs are stored, or on what a later version has added to the schema. Every write ends the endless
 // lease of a cached record.
 func TestEncryptedAndCachedRegistryConforms(t *testing.T) {
-	testConformance(t, func(t *testing.T, lease time.Duration) registry.Registry {
+	testConformance(t, func(t *testing.T, lease time.Duration) testRegistry {
 		db := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t), UploadLease: lease, EventTargets: dbtest.EventTargets, EncryptionKey: dbtest.Key})
 		addLaterSchema(t, db)
-		records := registry.NewRecordCache(db, registry.RecordCacheConfig{MaxStaleness: time.Hour, OutageGrace: time.Hour})
+		records := registry.NewRecordCache(db.Registry, registry.RecordCacheConfig{MaxStaleness: time.Hour, OutageGrace: time.Hour})
 		t.Cleanup(records.Close)
-		return cachedRegistry{records.WithInvalidation(db), records}
+		return withOtherParts(cachedRegistry{records.WithInvalidation(db.Registry), records}, db)
 	})
 }
 
 func TestRegistryOfFarNodeConforms(t *testing.T) {
-	testConformance(t, func(t *testing.T, lease time.Duration) registry.Registry {
+	testConformance(t, func(t *testing.T, lease time.Duration) testRegistry {
 		db := openSyncedDB(t, Config{URL: dbtest.NewSyncedURL(t, "sqlite"), UploadLease: lease, EventTargets: dbtest.EventTargets})
 		var c delegatetest.Cluster
-		c.Start(t, "near", db, 0).Wrap(db)
-		return c.Start(t, "far", db, delegatetest.Far).Wrap(db)
+		c.Start(t, "near", db.Uploads, 0).Wrap(db.Registry)
+		return withOtherParts(c.Start(t, "far", db.Uploads, delegatetest.Far).Wrap(db.Registry), db)
 	})
 }
 

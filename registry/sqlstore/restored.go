@@ -48,13 +48,13 @@ func (w *writer) forgetReusableNames(parts *backup.PartWriter) {
 const restoredSetting = "restored"
 
 // IsRestored reports whether Restore has loaded the records, and no call of ForgetRestore has followed.
-func (db *DB) IsRestored(ctx context.Context) (bool, error) {
+func (db *Settings) IsRestored(ctx context.Context) (bool, error) {
 	value, err := db.GetSetting(ctx, restoredSetting)
 	return value != "", err
 }
 
 // ForgetRestore records that the operator has dealt with the objects that a restore has left.
-func (db *DB) ForgetRestore(ctx context.Context) error {
+func (db *Settings) ForgetRestore(ctx context.Context) error {
 	_, err := db.runStatement(ctx, "forget restore", "DELETE FROM glimpse_setting WHERE name = ?", restoredSetting)
 	return err
 }

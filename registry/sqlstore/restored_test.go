@@ -14,9 +14,9 @@ import (
 func TestRestoreAdaptsRecordsToTheTimeSinceTheBackup(t *testing.T) {
 	runWithVirtualClock(t, func(t *testing.T, db *DB) {
 		ctx := t.Context()
-		dbtest.Upload(t, db, "a", "key")
-		deleteImage(t, db, dbtest.Upload(t, db, "b", "key").ID)
-		testkit.Must(t, db.HoldImage(ctx, "a", "host", false))
+		dbtest.Upload(t, db.Registry, "a", "key")
+		deleteImage(t, db.Registry, dbtest.Upload(t, db.Registry, "b", "key").ID)
+		testkit.Must(t, db.Disks.HoldImage(ctx, "a", "host", false))
 		dbtest.ExecAll(t, db.pool, `INSERT INTO glimpse_uploads (token, image_id, locator, state, lease_until, store, node, first)
 			SELECT *, 'main', 'n1', 0 FROM (VALUES
 			('failed', 'a', 'file:///a', 'failed', 0), ('own-name', 'a', 'file:///a-token', 'failed', 0),
@@ -33,10 +33,10 @@ func TestRestoreAdaptsRecordsToTheTimeSinceTheBackup(t *testing.T) {
 		renewed := time.Now().Add(registry.HoldLife).UnixMicro()
 		dbtest.CheckRows(t, db.pool, fmt.Sprint("SELECT image_id FROM glimpse_holds WHERE expires = ", renewed), "a")
 		for _, want := range []bool{true, false} {
-			if got, err := db.IsRestored(ctx); got != want || err != nil {
+			if got, err := db.Settings.IsRestored(ctx); got != want || err != nil {
 				t.Errorf("restored is %v, want %v: %v", got, want, err)
 			}
-			testkit.Must(t, db.ForgetRestore(ctx))
+			testkit.Must(t, db.Settings.ForgetRestore(ctx))
 		}
 		dbtest.CheckRows(t, db.pool, "SELECT name FROM glimpse_setting", holdsSetting)
 	})

@@ -8,7 +8,9 @@ import (
 )
 
 // loadCopyJobs returns the jobs of some images, by the normalized ids of the images.
-func (db *DB) loadCopyJobs(ctx context.Context, q engine.Querier, ids []string) (map[string][]registry.CopyJob, error) {
+func (db *core) loadCopyJobs(
+	ctx context.Context, q engine.Querier, ids []string,
+) (map[string][]registry.CopyJob, error) {
 	query := "SELECT " + copyJobColumns + " FROM " + copyJobTable + " WHERE image_id" + engine.InList(ids)
 	jobs, err := engine.QueryRows(ctx, q, parseCopyJob, query, engine.AppendStrings(nil, ids)...)
 	byImage := map[string][]registry.CopyJob{}
@@ -28,7 +30,7 @@ func (w *writer) removeRuleJobs(imageID string, stores []string) {
 }
 
 // CountRuleJobs reads only the jobs of rules and their images. The job of a deleted image stays until a node claims it.
-func (db *DB) CountRuleJobs(ctx context.Context) ([]registry.RuleJobCount, error) {
+func (db *Keeping) CountRuleJobs(ctx context.Context) ([]registry.RuleJobCount, error) {
 	defer db.pool.Observe("count rule jobs")()
 	query := "SELECT " + db.dialect.KeepOrder() + "j.store, j.lease <> '' AND j.due > " + db.dialect.CurrentTime() + " AS running," +
 		" SUBSTR(j.failure, 1, 300) AS reason, COUNT(*), COALESCE(SUM(i.size), 0), MIN(j.image_id)" +

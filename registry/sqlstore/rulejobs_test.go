@@ -14,8 +14,8 @@ import (
 func TestRulesLeaveOtherJobsAlone(t *testing.T) {
 	db := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t)})
 	for _, id := range []string{"a", "b"} {
-		dbtest.CreateImage(t, db, imageInStores(id))
-		updateImports(t, db, id, func(x *registry.Imports) {
+		dbtest.CreateImage(t, db.Registry, imageInStores(id))
+		updateImports(t, db.Registry, id, func(x *registry.Imports) {
 			for i, state := range []registry.CopyState{"done", "failed", "requested", "rule", "done"} {
 				x.Jobs = append(x.Jobs, &registry.CopyJob{Store: fmt.Sprint(i), State: state})
 			}
@@ -40,7 +40,7 @@ func TestOnlyJobsOfRulesAreCounted(t *testing.T) {
 			"deleted":   {State: registry.CopyByRule},
 			"requested": {State: registry.CopyRequested},
 		} {
-			updateImports(t, db, dbtest.Upload(t, db, id, "key").ID, func(x *registry.Imports) { x.Jobs = append(x.Jobs, &job) })
+			updateImports(t, db.Registry, dbtest.Upload(t, db.Registry, id, "key").ID, func(x *registry.Imports) { x.Jobs = append(x.Jobs, &job) })
 		}
 		dbtest.ExecAll(t, db.pool, "UPDATE images SET deleted = 1 WHERE id = 'deleted'")
 		want := []registry.RuleJobCount{
@@ -48,7 +48,7 @@ func TestOnlyJobsOfRulesAreCounted(t *testing.T) {
 			{Images: 1, Bytes: 1, Example: "failing", Reason: "full"},
 			{Images: 1, Bytes: 1, Example: "running", Running: true},
 		}
-		if got, err := db.CountRuleJobs(t.Context()); err != nil || !slices.Equal(got, want) {
+		if got, err := db.Keeping.CountRuleJobs(t.Context()); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%+v, %v", got, err)
 		}
 	})

@@ -70,7 +70,7 @@ func (s *scanBatches) gather(ctx context.Context, b *scanBatch, asked time.Time)
 
 // scanFor precedes a transaction that searches for the users of these objects, and returns its writer.scan. One scan
 // runs at a time, and the waiting callers hold no connection.
-func (db *DB) scanFor(ctx context.Context, urls ...image.Secret) (*locationScan, error) {
+func (db *Deletions) scanFor(ctx context.Context, urls ...image.Secret) (*locationScan, error) {
 	if usesSharedScan(ctx) || len(urls) == 0 {
 		return nil, db.prepareScan(ctx)
 	}
@@ -91,7 +91,7 @@ func (db *DB) scanFor(ctx context.Context, urls ...image.Secret) (*locationScan,
 	return nil, db.pool.Wrap(ctx, "scan locations", ctx.Err())
 }
 
-func (db *DB) scanBatch(ctx context.Context, b *scanBatch, asked time.Time) {
+func (db *Deletions) scanBatch(ctx context.Context, b *scanBatch, asked time.Time) {
 	select {
 	case <-b.done: // another member had its turn first
 		return
@@ -114,10 +114,10 @@ func (db *DB) scanBatch(ctx context.Context, b *scanBatch, asked time.Time) {
 }
 
 // scanForUpload is scanFor for the objects of an upload.
-func (db *DB) scanForUpload(ctx context.Context, token string) (*locationScan, error) {
+func (db *Deletions) scanForUpload(ctx context.Context, token string) (*locationScan, error) {
 	var urls []image.Secret
 	if !usesSharedScan(ctx) {
-		up, name, err := db.LoadUpload(ctx, token)
+		up, name, err := db.uploads.LoadUpload(ctx, token)
 		if err != nil && image.KindOf(err) != image.Gone {
 			return nil, err
 		}

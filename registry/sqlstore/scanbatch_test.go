@@ -30,7 +30,7 @@ func TestConcurrentDeletionsShareOneScan(t *testing.T) {
 		var running sync.WaitGroup
 		for i := range deletions {
 			running.Go(func() {
-				may, err := db.ReapUpload(t.Context(), fmt.Sprint("i", i))
+				may, err := db.Deletions.ReapUpload(t.Context(), fmt.Sprint("i", i))
 				if err != nil || (may == registry.DeleteObject) != (i > 0) {
 					t.Errorf("deletion %d: %v %v", i, may, err)
 				}
@@ -63,7 +63,7 @@ func TestEndedRequestFailsNoOtherOfItsBatch(t *testing.T) {
 	testkit.WaitUntil(t, "the search waits", func() bool { return waitingKeys(db) == 1 })
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	db.scanBatch(ended, db.scans.batches.join(nil), time.Now())
+	db.Deletions.scanBatch(ended, db.scans.batches.join(nil), time.Now())
 	<-db.scans.turn
 	running.Wait()
 }
@@ -72,7 +72,7 @@ func TestBatchFindsLocationsThatChangeAfterItsScan(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openWithLocations(t, url)
 		dbtest.ExecAll(t, db.pool, "UPDATE image_locations SET value = '"+reservedURL+"', deleted = 1 WHERE id = 5")
-		scan, err := db.scanFor(t.Context(), "file:///new", "file:///copy")
+		scan, err := db.Deletions.scanFor(t.Context(), "file:///new", "file:///copy")
 		testkit.Must(t, err)
 		dbtest.ExecAll(t, db.pool, insertLocationRow(1000, "file:///new"),
 			"UPDATE image_locations SET value = 'file:///copy', deleted = 0 WHERE id = 5")

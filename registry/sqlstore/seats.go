@@ -44,7 +44,7 @@ func shortHash(parts ...any) string {
 	return fmt.Sprintf("%.*x", hashLength/2, sha256.Sum256(fmt.Appendf(nil, "%#v", parts)))
 }
 
-func (db *DB) newUser(node string) *user {
+func (db *Owners) newUser(node string) *user {
 	where, name := db.pool.Place()
 	return &user{node: node, place: shortHash(db.config.Host.ID, where, name), began: time.Now()}
 }
@@ -57,22 +57,22 @@ func (u *user) seat() string {
 	return u.node + seatInfix + u.place
 }
 
-func (w *writer) birth() int64 { return w.db.birth(w.Ctx, w) }
+func (w ownerList) birth() int64 { return w.db.birth(w.Ctx, w) }
 
-func (w *writer) heirRow(u *user) string { return heirPrefix + shortHash(u.place, w.birth()) }
+func (w ownerList) heirRow(u *user) string { return heirPrefix + shortHash(u.place, w.birth()) }
 
 // claimRow has no place, because the command may run on another host than the nodes.
-func (w *writer) claimRow() string {
+func (w ownerList) claimRow() string {
 	_, name := w.db.pool.Place()
 	return claimPrefix + shortHash(name, w.birth())
 }
 
-func (w *writer) hasOwnerRow(condition string, args ...any) bool {
+func (w ownerList) hasOwnerRow(condition string, args ...any) bool {
 	return w.Row("SELECT 1 FROM glimpse_members WHERE confirmed = 1 AND "+condition+" LIMIT 1", args...) != nil
 }
 
 // isKnown reports whether the node has been an owner at its present place.
-func (w *writer) isKnown(u *user) bool {
+func (w ownerList) isKnown(u *user) bool {
 	if w.hasOwnerRow("node = ?", u.seat()) {
 		return true
 	}
@@ -92,7 +92,7 @@ func (w *writer) isKnown(u *user) bool {
 }
 
 // mayTakeOver reports whether a process that starts needs no word of a running owner.
-func (w *writer) mayTakeOver(u *user) bool {
+func (w ownerList) mayTakeOver(u *user) bool {
 	if w.Row("SELECT 1 FROM images LIMIT 1") == nil && w.Row("SELECT 1 FROM glimpse_uploads LIMIT 1") == nil &&
 		w.isAbandoned() { // a new cloud
 		return true
@@ -120,24 +120,24 @@ func (w *writer) mayTakeOver(u *user) bool {
 }
 
 // takeSeat records that the node runs at its place, as an owner or waiting.
-func (w *writer) takeSeat(u *user, isOwner bool) {
+func (w ownerList) takeSeat(u *user, isOwner bool) {
 	w.saveRow(u.node, isOwner, w.listTime())
 	w.saveRow(u.seat(), isOwner, 0) // 0: no owner removes the row because of its age
 }
 
 // settleSeat removes what would let a copy pass for the database of this owner.
-func (w *writer) settleSeat(u *user) {
+func (w ownerList) settleSeat(u *user) {
 	w.Exec("DELETE FROM glimpse_members WHERE "+isClaim+" OR node LIKE ? AND node <> ?", u.node+seatInfix+"%", u.seat())
 	w.noteOldestImage()
 }
 
-func (w *writer) saveRow(name string, confirmed bool, since int64) {
+func (w ownerList) saveRow(name string, confirmed bool, since int64) {
 	w.Exec("INSERT INTO glimpse_members (node, confirmed, since) VALUES (?, ?, ?)"+
 		w.db.dialect.OnDuplicateKey("node", "confirmed = ?, since = ?"), name, confirmed, since, confirmed, since)
 }
 
 // removeEmptySeats removes the seats of the nodes that have left the list.
-func (w *writer) removeEmptySeats() {
+func (w ownerList) removeEmptySeats() {
 	// MySQL reads the table of a DELETE only through a copy, which DISTINCT enforces.
 	w.Exec("DELETE FROM glimpse_members WHERE " + isSeat + " AND SUBSTR(node, 1, LENGTH(node) - " +
 		strconv.Itoa(len(seatInfix)+hashLength) + ")" +
@@ -145,7 +145,7 @@ func (w *writer) removeEmptySeats() {
 }
 
 // noteOldestImage creates oldestSetting if it is missing.
-func (w *writer) noteOldestImage() {
+func (w ownerList) noteOldestImage() {
 	oldest := w.Now()
 	if first := w.Value("SELECT MIN(created_at) FROM images"); first.Valid {
 		created, err := first.Time()

@@ -25,7 +25,7 @@ func startCloud(t *testing.T, c Config) *DB {
 	openSyncedDB(t, c)
 	db := startNode(t, c, "n1")
 	checkRefusal(t, "a new cloud", db, nil)
-	dbtest.Upload(t, db, "a", "key")
+	dbtest.Upload(t, db.Registry, "a", "key")
 	return db
 }
 
@@ -34,13 +34,13 @@ func startBorn(t *testing.T, c Config, id string, born time.Time) *DB {
 	t.Helper()
 	db := openDB(t, c)
 	db.birth = func(context.Context, engine.Querier) int64 { return born.UnixMicro() }
-	testkit.Must(t, db.Join(t.Context(), id))
+	testkit.Must(t, db.Owners.Join(t.Context(), id))
 	return db
 }
 
 func claim(t *testing.T, db *DB) int {
 	t.Helper()
-	nodes, err := db.Claim(t.Context())
+	nodes, err := db.Owners.Claim(t.Context())
 	testkit.Must(t, err)
 	return nodes
 }
@@ -66,9 +66,9 @@ func TestImagesOfAGlanceNeedAClaim(t *testing.T) {
 		dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 			c := Config{URL: url}
 			command := openSyncedDB(t, c)
-			dbtest.Upload(t, command, "a", "key")
+			dbtest.Upload(t, command.Registry, "a", "key")
 			dbtest.ExecAll(t, command.pool, "DELETE FROM glimpse_uploads")
-			testkit.Must(t, command.Visit(t.Context(), "n1", true))
+			testkit.Must(t, command.Owners.Visit(t.Context(), "n1", true))
 			checkRefusal(t, "a command", command, errUnclaimed)
 			if isEarly {
 				claim(t, openDB(t, Config{URL: url, Host: Host{ID: "another machine"}}))
@@ -77,7 +77,7 @@ func TestImagesOfAGlanceNeedAClaim(t *testing.T) {
 				checkRefusal(t, "a second use of the claim", startNode(t, c, "n2"), errUnclaimed)
 				return
 			}
-			testkit.Must(t, startNode(t, c, "n1").Leave(t.Context()))
+			testkit.Must(t, startNode(t, c, "n1").Owners.Leave(t.Context()))
 			first, second := startNode(t, c, "n1"), startNode(t, c, "n2")
 			sendBeat(t, first, "n1")
 			checkRefusal(t, "after a restart", first, errUnclaimed)
@@ -99,7 +99,7 @@ func TestKnownNodeDeletesOnlyAtItsPlace(t *testing.T) {
 		checkRefusal(t, "after a crash and a failover", startBorn(t, c, "n1", time.Now().Add(time.Hour)), nil)
 
 		command := openDB(t, clone)
-		testkit.Must(t, command.Visit(t.Context(), "n1", true))
+		testkit.Must(t, command.Owners.Visit(t.Context(), "n1", true))
 		checkRefusal(t, "a command on the clone", command, errUnclaimed)
 		cloned := startNode(t, clone, "n1")
 		sendBeat(t, cloned, "n1")
@@ -122,7 +122,7 @@ func TestRunningOwnerVouchesForAnotherPlace(t *testing.T) {
 			c := Config{URL: url, Host: Host{ID: host}}
 			db := startNode(t, c, "n2")
 			checkRefusal(t, host, db, errUnclaimed)
-			testkit.Must(t, owner.Attend(t.Context()))
+			testkit.Must(t, owner.Owners.Attend(t.Context()))
 			checkRefusal(t, host, db, nil)
 			checkRefusal(t, host+", after a crash", startNode(t, c, "n2"), nil)
 		}
@@ -133,7 +133,7 @@ func TestNewNodeFollowsCleanStopOnlyInTheSameDatabase(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		c := Config{URL: url}
 		db := startCloud(t, c)
-		testkit.Must(t, db.Leave(t.Context()))
+		testkit.Must(t, db.Owners.Leave(t.Context()))
 		undo := keepList(t, db)
 		checkRefusal(t, "a new container", startNode(t, c, "new"), nil)
 		undo()
@@ -147,7 +147,7 @@ func TestOnlyItsDeploymentReplacesKilledNode(t *testing.T) {
 	for host, want := range map[Host]error{{"release", true}: nil, {"", false}: errUnclaimed} {
 		dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 			c := Config{URL: url, Host: host}
-			testkit.Must(t, startCloud(t, c).Leave(t.Context()))
+			testkit.Must(t, startCloud(t, c).Owners.Leave(t.Context()))
 			undo := keepList(t, startNode(t, c, "killed"))
 			checkRefusal(t, "the next container", startNode(t, c, "new"), want)
 			undo()
@@ -162,7 +162,7 @@ func TestUpgradeNeedsNoClaimUnlessOnACopy(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		c := Config{URL: url}
 		db := startCloud(t, c)
-		testkit.Must(t, db.Leave(t.Context()))
+		testkit.Must(t, db.Owners.Leave(t.Context()))
 		dbtest.ExecAll(t, db.pool, "DELETE FROM glimpse_members WHERE NOT ("+isNode+" OR "+isSeal+")")
 		undo := keepList(t, db)
 		for _, id := range []string{"n1", "new"} {
@@ -183,7 +183,7 @@ func TestImagesFromADumpOfGlanceNeedAClaim(t *testing.T) {
 		dbtest.ExecAll(t, db.pool, "UPDATE images SET created_at = '2020-01-01 00:00:00'")
 		checkRefusal(t, "with an older image", db, errUnclaimed)
 		db = startNode(t, c, "n1")
-		if reason, err := db.CheckOwners(t.Context()); err != nil || !errors.Is(reason, errUnclaimed) {
+		if reason, err := db.Owners.CheckOwners(t.Context()); err != nil || !errors.Is(reason, errUnclaimed) {
 			t.Errorf("the reason after a restart is %v, %v", reason, err)
 		}
 		claim(t, db)
@@ -194,7 +194,7 @@ func TestImagesFromADumpOfGlanceNeedAClaim(t *testing.T) {
 func TestRestoredDatabaseNeedsClaimAlsoForItsNodes(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
-		dbtest.Upload(t, db, "a", "key") // by n1
+		dbtest.Upload(t, db.Registry, "a", "key") // by n1
 		dbtest.ExecAll(t, db.pool, "INSERT INTO glimpse_members VALUES ('"+restoredMember+"', 0, 0)")
 		checkRefusal(t, "n1", startNode(t, Config{URL: url}, "n1"), errUnclaimed)
 	})
@@ -203,10 +203,10 @@ func TestRestoredDatabaseNeedsClaimAlsoForItsNodes(t *testing.T) {
 func TestSeatsLeaveWithTheirNodes(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		c := Config{URL: url}
-		testkit.Must(t, startCloud(t, c).Leave(t.Context()))
+		testkit.Must(t, startCloud(t, c).Owners.Leave(t.Context()))
 		db := startNode(t, c, "n2")
 		dbtest.ExecAll(t, db.pool, "UPDATE glimpse_members SET since = -1 WHERE node = 'n1'")
-		testkit.Must(t, db.Leave(t.Context()))
+		testkit.Must(t, db.Owners.Leave(t.Context()))
 		seats, err := engine.QueryStrings(t.Context(), db.pool, "SELECT node FROM glimpse_members WHERE "+isSeat)
 		if err != nil || len(seats) != 1 || !strings.HasPrefix(seats[0], "n2 ") {
 			t.Errorf("%q, %v", seats, err)
@@ -227,7 +227,7 @@ func TestPlaceIsTheDatabaseAndNotItsURL(t *testing.T) {
 		{"sqlite:copy"},
 	} {
 		for i, url := range same {
-			place := openDB(t, Config{URL: url, Held: strings.HasPrefix(url, "mysql")}).newUser("n1").place
+			place := openDB(t, Config{URL: url, Held: strings.HasPrefix(url, "mysql")}).Owners.newUser("n1").place
 			if i == 0 && slices.Contains(places, place) || i > 0 && place != places[len(places)-1] {
 				t.Errorf("%s has the place %s among %v", url, place, places)
 			}
@@ -241,21 +241,21 @@ func TestKeptKeysAreListedUnlessInUse(t *testing.T) {
 		db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
 		for id, status := range map[string]image.Status{"deleted": image.Deleted, "restored": image.Queued} {
 			properties := map[string]string{"cinder_encryption_key_id": "KEY of " + id}
-			_, err := db.Create(ctx, image.Image{
+			_, err := db.Images.Create(ctx, image.Image{
 				ID: id, Status: image.Queued, Visibility: image.Private, Owner: new("p"), Properties: properties,
 			})
-			testkit.Must(t, errors.Join(err, db.NoteKeptKey(ctx, id, "key of "+id)))
+			testkit.Must(t, errors.Join(err, db.Deletions.NoteKeptKey(ctx, id, "key of "+id)))
 			if status == image.Deleted {
-				_, err = db.Update(ctx, id, func(m *image.Image) error { return m.SetStatus(status) })
+				_, err = db.Images.Update(ctx, id, func(m *image.Image) error { return m.SetStatus(status) })
 				testkit.Must(t, err)
 			}
 		}
-		keys, err := db.KeptKeys(ctx)
+		keys, err := db.Deletions.KeptKeys(ctx)
 		if err != nil || !slices.Equal(keys, []KeptKey{{"key of deleted", "deleted", "p"}}) {
 			t.Fatalf("%v, %v", keys, err)
 		}
-		testkit.Must(t, db.ForgetKeptKey(ctx, keys[0]))
-		if keys, err := db.KeptKeys(ctx); err != nil || len(keys) > 0 {
+		testkit.Must(t, db.Deletions.ForgetKeptKey(ctx, keys[0]))
+		if keys, err := db.Deletions.KeptKeys(ctx); err != nil || len(keys) > 0 {
 			t.Errorf("the second list: %v, %v", keys, err)
 		}
 	})

@@ -13,7 +13,7 @@ import (
 )
 
 var serviceLeaseTests = testGroup{
-	"a service runs on one node when it is due": func(t *testing.T, r registry.Registry) {
+	"a service runs on one node when it is due": func(t *testing.T, r testRegistry) {
 		if s, err := r.ServiceState(t.Context(), "s"); err != nil || s != (registry.ServiceState{}) {
 			t.Errorf("a service that has never run: %+v %v", s, err)
 		}
@@ -38,7 +38,7 @@ var serviceLeaseTests = testGroup{
 		testkit.Must(t, r.FinishService(t.Context(), l, registry.ServiceResult{}, 0)) // n1 finishes again, late
 		checkNoClaim(t, r, "s", true)
 	},
-	"a paused service gets no lease and loses its own": func(t *testing.T, r registry.Registry) {
+	"a paused service gets no lease and loses its own": func(t *testing.T, r testRegistry) {
 		l := claimService(t, r, "p", "n1", time.Hour, false)
 		if ok, err := r.RenewService(t.Context(), l, time.Hour); err != nil || !ok {
 			t.Error(ok, err)
@@ -56,7 +56,7 @@ var serviceLeaseTests = testGroup{
 		claimService(t, r, "p", "n2", time.Hour, false)
 	},
 	// A node writes without a pause while others take over its service, again and again.
-	"no write of a former lease is committed": func(t *testing.T, r registry.Registry) {
+	"no write of a former lease is committed": func(t *testing.T, r testRegistry) {
 		for range 3 {
 			old := claimService(t, r, "f", "n1", time.Microsecond, true)
 			work := registry.WithServiceLease(t.Context(), old)

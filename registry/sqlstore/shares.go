@@ -23,7 +23,7 @@ func newShares(connections int) *pause.Slots {
 }
 
 // waitForShare waits without a connection.
-func (db *DB) waitForShare(ctx context.Context, imageID string) error {
+func (db *core) waitForShare(ctx context.Context, imageID string) error {
 	defer meter.Begin(ctx, meter.Database).End()
 	ctx, cancel := context.WithTimeout(ctx, maxShareWait)
 	defer cancel()

@@ -15,10 +15,10 @@ import (
 func TestLockedImageLeavesConnectionsToOthers(t *testing.T) {
 	const requests = 40
 	db, ctx := openSyncedDB(t, Config{URL: testenv.MariaDB(t)}), t.Context()
-	locked := dbtest.CreateImage(t, db, dbtest.NewQueuedImage()).ID
-	free := dbtest.CreateImage(t, db, dbtest.NewQueuedImage()).ID
+	locked := dbtest.CreateImage(t, db.Registry, dbtest.NewQueuedImage()).ID
+	free := dbtest.CreateImage(t, db.Registry, dbtest.NewQueuedImage()).ID
 	change := func(id string) error {
-		_, err := db.Update(ctx, id, func(m *image.Image) error { m.MinDisk++; return nil })
+		_, err := db.Images.Update(ctx, id, func(m *image.Image) error { m.MinDisk++; return nil })
 		return err
 	}
 	stranger, err := db.pool.OpenSlowPool("BEGIN;\nUPDATE images SET min_ram = 1 WHERE id = '" + locked + "'")
@@ -38,7 +38,7 @@ func TestLockedImageLeavesConnectionsToOthers(t *testing.T) {
 	testkit.Must(t, change(free))
 	stranger.Close()
 	slow.Wait()
-	if got := dbtest.GetImage(t, db, locked).MinDisk - dbtest.NewQueuedImage().MinDisk; got != requests {
+	if got := dbtest.GetImage(t, db.Registry, locked).MinDisk - dbtest.NewQueuedImage().MinDisk; got != requests {
 		t.Errorf("%d changes are stored", got)
 	}
 }

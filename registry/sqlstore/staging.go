@@ -13,7 +13,7 @@ import (
 )
 
 // BeginStaging changes the image from queued to uploading and creates an upload.
-func (db *DB) BeginStaging(ctx context.Context, imageID, store, node string) (registry.Upload, error) {
+func (db *Uploads) BeginStaging(ctx context.Context, imageID, store, node string) (registry.Upload, error) {
 	return db.insertUpload(ctx, "begin staging", imageID, store, node, func(w *writer, old *record, token string) error {
 		_, err := w.changeImage(old, func(m *image.Image) error { return m.SetStatus(image.Uploading) })
 		// The row shows that the image waits for this upload; see requeueAbandoned.
@@ -23,7 +23,7 @@ func (db *DB) BeginStaging(ctx context.Context, imageID, store, node string) (re
 }
 
 // BeginImport creates an upload for an image with the status importing.
-func (db *DB) BeginImport(ctx context.Context, imageID, store, node string) (registry.Upload, error) {
+func (db *Uploads) BeginImport(ctx context.Context, imageID, store, node string) (registry.Upload, error) {
 	return db.insertUpload(ctx, "begin import", imageID, store, node, func(_ *writer, old *record, _ string) error {
 		if old.Status != image.Importing {
 			return image.Errorf(image.Conflict, "Image %s is in status '%s', not importing.", old.ID, old.Status)
@@ -43,7 +43,7 @@ type stagedInfo struct {
 }
 
 // CompleteStaging ends the upload of staged data.
-func (db *DB) CompleteStaging(ctx context.Context, token string, a registry.Activation, checks []byte, fn func(*image.Image) error) (image.Image, error) {
+func (db *Uploads) CompleteStaging(ctx context.Context, token string, a registry.Activation, checks []byte, fn func(*image.Image) error) (image.Image, error) {
 	if err := checkActivation(a); err != nil {
 		return image.Image{}, err
 	}
@@ -76,7 +76,7 @@ func (db *DB) CompleteStaging(ctx context.Context, token string, a registry.Acti
 }
 
 // StagedUpload returns the staged data of an image.
-func (db *DB) StagedUpload(ctx context.Context, imageID string) (registry.StagedUpload, error) {
+func (db *Uploads) StagedUpload(ctx context.Context, imageID string) (registry.StagedUpload, error) {
 	defer db.pool.Observe("staged upload")()
 	none := image.Errorf(image.NotFound, "Image %s has no staged data.", imageID)
 	if registry.CheckText("id", imageID, engine.IDLength) != nil {
@@ -90,7 +90,7 @@ func (db *DB) StagedUpload(ctx context.Context, imageID string) (registry.Staged
 }
 
 // loadStaged returns the newest staged upload that matches the condition, or sql.ErrNoRows.
-func (db *DB) loadStaged(ctx context.Context, q engine.Querier, where string, arg any) (up registry.StagedUpload, err error) {
+func (db *core) loadStaged(ctx context.Context, q engine.Querier, where string, arg any) (up registry.StagedUpload, err error) {
 	c, err := engine.QueryRow(ctx, q, "SELECT "+uploadColumns+", s.content_key, s.info FROM glimpse_uploads u JOIN glimpse_staged s ON s.token = u.token"+
 		" WHERE u.state = 'staged' AND "+where+" ORDER BY u.id DESC LIMIT 1", arg)
 	if err != nil || c == nil {
@@ -124,7 +124,7 @@ func (w *writer) adoptStaged(old *record, token string, fn func(*image.Image, re
 }
 
 // DiscardStaged ends staged uploads and returns their images to the status queued.
-func (db *DB) DiscardStaged(ctx context.Context, n int) (ended int, err error) {
+func (db *Uploads) DiscardStaged(ctx context.Context, n int) (ended int, err error) {
 	tokens, err := engine.QueryStrings(ctx, db.pool, "SELECT token FROM glimpse_uploads WHERE state = 'staged' ORDER BY id LIMIT ?", n)
 	if err != nil {
 		return 0, db.pool.Wrap(ctx, "discard staged", err)

@@ -40,7 +40,7 @@ func stage(t *testing.T, r registry.Registry, url string) registry.StagedUpload 
 	return s
 }
 
-func testStagedImport(t *testing.T, r registry.Registry) {
+func testStagedImport(t *testing.T, r testRegistry) {
 	s := stage(t, r, "file:///staged")
 	reap(t, r, s.Token, false)
 	run := newRun(s.ImageID)
@@ -72,7 +72,7 @@ func testStagedImport(t *testing.T, r registry.Registry) {
 	checkKind(t, err, image.Conflict)
 }
 
-func testDeletedStaged(t *testing.T, r registry.Registry) {
+func testDeletedStaged(t *testing.T, r testRegistry) {
 	s := stage(t, r, "file:///deletedstage")
 	deleteImage(t, r, s.ImageID)
 	checkToClean(t, r, s.Token, true)
@@ -81,7 +81,7 @@ func testDeletedStaged(t *testing.T, r registry.Registry) {
 	checkToClean(t, r, s.Token, false)
 }
 
-func testDiscardStaged(t *testing.T, r registry.Registry) {
+func testDiscardStaged(t *testing.T, r testRegistry) {
 	s := stage(t, r, "file:///discarded")
 	for {
 		n, err := r.DiscardStaged(t.Context(), 10)
@@ -96,7 +96,7 @@ func testDiscardStaged(t *testing.T, r registry.Registry) {
 	checkToClean(t, r, s.Token, true)
 }
 
-func testAbortedStaging(t *testing.T, r registry.Registry) {
+func testAbortedStaging(t *testing.T, r testRegistry) {
 	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	up, err := r.BeginStaging(t.Context(), m.ID, "main", "n1")
 	testkit.Must(t, err)
@@ -108,7 +108,7 @@ func testAbortedStaging(t *testing.T, r registry.Registry) {
 	checkStatus(t, r, m.ID, image.Queued)
 }
 
-func testCompleteImport(t *testing.T, r registry.Registry) {
+func testCompleteImport(t *testing.T, r testRegistry) {
 	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	startTask(t, r, newRun(m.ID), true)
 	up, err := r.BeginImport(t.Context(), m.ID, "main", "n1")
@@ -124,13 +124,13 @@ func testCompleteImport(t *testing.T, r registry.Registry) {
 	}
 }
 
-func testImportRefused(t *testing.T, r registry.Registry) {
+func testImportRefused(t *testing.T, r testRegistry) {
 	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	_, err := r.BeginImport(t.Context(), m.ID, "main", "n1")
 	checkKind(t, err, image.Conflict)
 }
 
-func testLateStaging(t *testing.T, r registry.Registry) {
+func testLateStaging(t *testing.T, r testRegistry) {
 	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	up, err := r.BeginStaging(t.Context(), m.ID, "main", "n1")
 	testkit.Must(t, err)
@@ -143,7 +143,7 @@ func testLateStaging(t *testing.T, r registry.Registry) {
 }
 
 // The import task decides about an importing image, not the reaper.
-func testLateImport(t *testing.T, r registry.Registry) {
+func testLateImport(t *testing.T, r testRegistry) {
 	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	startTask(t, r, newRun(m.ID), true)
 	up, err := r.BeginImport(t.Context(), m.ID, "main", "n1")
@@ -166,30 +166,30 @@ func TestImageIsQueuedAfterEarlierVersionHasEndedStaging(t *testing.T) {
 			id := string(state)
 			want[id], want[id+" by Glance"] = image.Queued, image.Uploading
 			for _, id := range []string{id, id + " by Glance"} {
-				if _, err := db.Create(t.Context(), image.Image{ID: id, Status: image.Queued, Visibility: image.Private}); err != nil {
+				if _, err := db.Images.Create(t.Context(), image.Image{ID: id, Status: image.Queued, Visibility: image.Private}); err != nil {
 					t.Fatal(err)
 				}
 			}
-			if _, err := db.BeginStaging(t.Context(), id, "main", "n1"); err != nil {
+			if _, err := db.Uploads.BeginStaging(t.Context(), id, "main", "n1"); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := db.pool.Exec("UPDATE glimpse_uploads SET state = ? WHERE image_id = ?", string(state), id); err != nil {
 				t.Fatal(err)
 			}
 			// Glimpse fails to stage the image, and then a Glance stages it.
-			up, err := db.BeginStaging(t.Context(), id+" by Glance", "main", "n1")
+			up, err := db.Uploads.BeginStaging(t.Context(), id+" by Glance", "main", "n1")
 			testkit.Must(t, err)
-			testkit.Must(t, db.AbortUpload(t.Context(), up.Token, state == registry.UploadClean))
-			if _, err := db.Update(t.Context(), id+" by Glance", func(m *image.Image) error { return m.SetStatus(image.Uploading) }); err != nil {
+			testkit.Must(t, db.Uploads.AbortUpload(t.Context(), up.Token, state == registry.UploadClean))
+			if _, err := db.Images.Update(t.Context(), id+" by Glance", func(m *image.Image) error { return m.SetStatus(image.Uploading) }); err != nil {
 				t.Fatal(err)
 			}
 		}
-		r := registry.Reaper{Uploads: db, Log: slog.New(slog.DiscardHandler)}
+		r := registry.Reaper{Uploads: db.Registry, Log: slog.New(slog.DiscardHandler)}
 		if _, err := r.RunOnce(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		for id, status := range want {
-			if m, err := db.Get(t.Context(), id); err != nil || m.Status != status {
+			if m, err := db.Images.Get(t.Context(), id); err != nil || m.Status != status {
 				t.Errorf("%s: %s, %v, want %s", id, m.Status, err, status)
 			}
 		}
@@ -204,20 +204,20 @@ func TestUploadsOfKilledNodesEndWhenGlimpseIsRemoved(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
 		disk, container := "raw", "bare"
-		m, err := db.Create(t.Context(), image.Image{ID: "a", Status: image.Queued, Visibility: image.Private, DiskFormat: &disk, ContainerFormat: &container})
+		m, err := db.Images.Create(t.Context(), image.Image{ID: "a", Status: image.Queued, Visibility: image.Private, DiskFormat: &disk, ContainerFormat: &container})
 		testkit.Must(t, err)
-		if _, err := db.BeginUpload(t.Context(), m.ID, "main", "n1"); err != nil {
+		if _, err := db.Uploads.BeginUpload(t.Context(), m.ID, "main", "n1"); err != nil {
 			t.Fatal(err)
 		}
-		testkit.Must(t, db.ReleaseImages(t.Context()))
-		left, err := db.UploadsToClean(t.Context(), 10, registry.StoreAccess{})
+		testkit.Must(t, db.ImportTasks.ReleaseImages(t.Context()))
+		left, err := db.Deletions.UploadsToClean(t.Context(), 10, registry.StoreAccess{})
 		if err != nil || len(left) != 1 {
 			t.Fatalf("%d uploads to clean, %v", len(left), err)
 		}
-		if _, err := db.ReapUpload(t.Context(), left[0].Token); err != nil {
+		if _, err := db.Deletions.ReapUpload(t.Context(), left[0].Token); err != nil {
 			t.Fatal(err)
 		}
-		if m, err = db.Get(t.Context(), m.ID); err != nil || m.Status != image.Queued {
+		if m, err = db.Images.Get(t.Context(), m.ID); err != nil || m.Status != image.Queued {
 			t.Errorf("the image is %s, %v", m.Status, err)
 		}
 	})
@@ -227,15 +227,15 @@ func TestStagedDataIsListedUntilItsEnd(t *testing.T) {
 	for _, name := range dbtest.EngineNames() {
 		t.Run(name, func(t *testing.T) {
 			db := openSyncedDB(t, Config{URL: dbtest.NewSyncedURL(t, name), UploadLease: longLease})
-			stage(t, db, "file:///discarded")
-			s := stage(t, db, "file:///staged")
-			_, err := db.DiscardStaged(t.Context(), 1)
+			stage(t, db.Registry, "file:///discarded")
+			s := stage(t, db.Registry, "file:///staged")
+			_, err := db.Uploads.DiscardStaged(t.Context(), 1)
 			testkit.Must(t, err)
-			all, err := db.StagedCopies(t.Context(), 0, 10)
+			all, err := db.Inventory.StagedCopies(t.Context(), 0, 10)
 			if err != nil || len(all) != 1 || all[0].ImageID != s.ImageID || all[0].Size != 5 {
 				t.Fatalf("got %+v, %v", all, err)
 			}
-			if more, err := db.StagedCopies(t.Context(), all[0].ID, 10); err != nil || len(more) > 0 {
+			if more, err := db.Inventory.StagedCopies(t.Context(), all[0].ID, 10); err != nil || len(more) > 0 {
 				t.Errorf("the next page is %+v, %v", more, err)
 			}
 		})

@@ -27,7 +27,7 @@ type standing struct {
 	isAsked    bool // a command has a question for the nodes
 }
 
-func (db *DB) readStanding(ctx context.Context, q engine.Querier, u *user) (standing, error) {
+func (db *core) readStanding(ctx context.Context, q engine.Querier, u *user) (standing, error) {
 	u = cmp.Or(u, &user{})
 	c, err := engine.QueryRow(ctx, q, "SELECT EXISTS (SELECT 1 FROM glimpse_nodes WHERE id = ?), m.since > 0, m.confirmed,"+
 		" CASE WHEN m.confirmed = 0 THEN EXISTS (SELECT 1 "+ownerBeatsAfter+"m.since) END,"+
@@ -55,7 +55,7 @@ func (db *DB) readStanding(ctx context.Context, q engine.Querier, u *user) (stan
 	}, nil
 }
 
-func (w *writer) standing(u *user) standing {
+func (w ownerList) standing(u *user) standing {
 	s, _ := w.db.readStanding(w.Ctx, w, u) // an error has ended the transaction
 	return s
 }
@@ -78,7 +78,7 @@ func (s standing) isUpToDate(trial bool) bool {
 }
 
 // refuseDeletion returns the reason why a process with this standing must not delete stored data, or nil.
-func (db *DB) refuseDeletion(u *user, s standing) error {
+func (db *core) refuseDeletion(u *user, s standing) error {
 	//mutate:false TestEmptyTablePausesDeletions
 	if s.halfLoaded {
 		return registry.ErrHalfLoaded

@@ -30,7 +30,7 @@ func changeTag(t *testing.T, r registry.Registry, id, tag string, limit int, add
 	return err
 }
 
-func testSingleTags(t *testing.T, r registry.Registry) {
+func testSingleTags(t *testing.T, r testRegistry) {
 	m := newCompleteImage()
 	m.Tags = []string{"z", "a"}
 	m = dbtest.CreateImage(t, r, m)
@@ -47,7 +47,7 @@ func testSingleTags(t *testing.T, r registry.Registry) {
 	}
 }
 
-func testTagLimit(t *testing.T, r registry.Registry) {
+func testTagLimit(t *testing.T, r testRegistry) {
 	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	testkit.Must(t, changeTag(t, r, m.ID, "a", 2, true))
 	testkit.Must(t, changeTag(t, r, m.ID, "b", 2, true))
@@ -64,20 +64,20 @@ func TestLargeTagLimitCountsChangesOfAllNodes(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		const limit = 600
 		r, other := openSyncedDB(t, Config{URL: url}), openDB(t, Config{URL: url})
-		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
-		testkit.Must(t, changeTag(t, r, m.ID, "a", limit, true))
-		_, err := other.Update(t.Context(), m.ID, func(m *image.Image) error {
+		m := dbtest.CreateImage(t, r.Registry, dbtest.NewQueuedImage())
+		testkit.Must(t, changeTag(t, r.Registry, m.ID, "a", limit, true))
+		_, err := other.Images.Update(t.Context(), m.ID, func(m *image.Image) error {
 			for i := range limit - 1 {
 				m.Tags = append(m.Tags, strconv.Itoa(i))
 			}
 			return nil
 		})
 		testkit.Must(t, err)
-		checkKind(t, changeTag(t, r, m.ID, "b", limit, true), image.TooLarge)
+		checkKind(t, changeTag(t, r.Registry, m.ID, "b", limit, true), image.TooLarge)
 	})
 }
 
-func testTagNoImage(t *testing.T, r registry.Registry) {
+func testTagNoImage(t *testing.T, r testRegistry) {
 	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	deleteImage(t, r, m.ID)
 	checkKind(t, changeTag(t, r, m.ID, "a", -1, true), image.NotFound)

@@ -19,7 +19,7 @@ func TestSearchByTagWithoutIndexReadsTagsOnce(t *testing.T) {
 		"INSERT INTO image_tags (image_id, value, created_at, deleted)"+
 			" SELECT id, id, created_at, 0 FROM images WHERE id LIKE '%7'")
 	rows := countRowsRead(t, db, func() {
-		ids, err := db.finder.FindPage(t.Context(), registry.Query{Admin: true, Tags: []string{"i7"}, Limit: 2})
+		ids, err := db.Images.finder.FindPage(t.Context(), registry.Query{Admin: true, Tags: []string{"i7"}, Limit: 2})
 		if err != nil || len(ids) != 1 || ids[0] != "i7" {
 			t.Error(ids, err)
 		}

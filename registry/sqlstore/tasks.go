@@ -30,7 +30,7 @@ func errTaskOver() error {
 }
 
 // Task returns one task.
-func (db *DB) Task(ctx context.Context, id string) (registry.Task, error) {
+func (db *ImportTasks) Task(ctx context.Context, id string) (registry.Task, error) {
 	defer db.pool.Observe("task")()
 	if registry.CheckText("id", id, engine.IDLength) != nil {
 		return registry.Task{}, errNoTask(id)
@@ -43,7 +43,7 @@ func (db *DB) Task(ctx context.Context, id string) (registry.Task, error) {
 }
 
 // Tasks returns one page of tasks.
-func (db *DB) Tasks(ctx context.Context, q registry.TaskQuery) ([]registry.Task, error) {
+func (db *ImportTasks) Tasks(ctx context.Context, q registry.TaskQuery) ([]registry.Task, error) {
 	defer db.pool.Observe("tasks")()
 	key, order, after := cmp.Or(q.SortKey, "created_at"), " DESC", " < "
 	if !slices.Contains(taskSortKeys, key) {
@@ -67,7 +67,7 @@ func (db *DB) Tasks(ctx context.Context, q registry.TaskQuery) ([]registry.Task,
 }
 
 // filterTasks returns the conditions for the filters of a query.
-func (db *DB) filterTasks(q registry.TaskQuery) (where engine.Conditions) {
+func (db *ImportTasks) filterTasks(q registry.TaskQuery) (where engine.Conditions) {
 	table := "t."
 	if q.ImageID != "" {
 		where = append(where, engine.EqualsAny("t.image_id", q.ImageID))
@@ -87,7 +87,7 @@ const expiryBatch = 1000
 
 // deleteExpiredTasks soft-deletes at most expiryBatch tasks, as Glance does. No index has the expiry, so this reads all
 // tasks. Requests therefore only skip the expired ones.
-func (db *DB) deleteExpiredTasks(ctx context.Context) (int, error) {
+func (db *core) deleteExpiredTasks(ctx context.Context) (int, error) {
 	at, err := db.pool.Now(ctx, db.pool)
 	if err != nil {
 		return 0, db.pool.Wrap(ctx, "expire tasks", err)
@@ -101,7 +101,9 @@ func (db *DB) deleteExpiredTasks(ctx context.Context) (int, error) {
 	return len(expired), err
 }
 
-func (db *DB) queryTasks(ctx context.Context, q engine.Querier, where string, args ...any) ([]registry.Task, error) {
+func (db *ImportTasks) queryTasks(
+	ctx context.Context, q engine.Querier, where string, args ...any,
+) ([]registry.Task, error) {
 	return engine.QueryRows(ctx, q, parseTask, "SELECT "+taskColumns+taskTables+where, args...)
 }
 
@@ -134,7 +136,7 @@ func decodeObject(text string) (v map[string]any) {
 }
 
 // StartTask stores a new task and changes its image.
-func (db *DB) StartTask(ctx context.Context, r registry.TaskRun, hold bool, fn func(*image.Image, registry.StagedUpload) error) (registry.TaskRun, image.Image, error) {
+func (db *ImportTasks) StartTask(ctx context.Context, r registry.TaskRun, hold bool, fn func(*image.Image, registry.StagedUpload) error) (registry.TaskRun, image.Image, error) {
 	row, err := db.newTaskRow(&r)
 	if err != nil {
 		return r, image.Image{}, err
@@ -189,7 +191,7 @@ func (w *writer) failPreempted(t *registry.Task) {
 // taskRow contains the values of a new task for Glance's tables.
 type taskRow struct{ task, info []any }
 
-func (db *DB) newTaskRow(r *registry.TaskRun) (row taskRow, err error) {
+func (db *ImportTasks) newTaskRow(r *registry.TaskRun) (row taskRow, err error) {
 	now := engine.CurrentSecond()
 	r.CreatedAt, r.UpdatedAt = now, now
 	var stored any = r.Input
@@ -208,7 +210,7 @@ func (db *DB) newTaskRow(r *registry.TaskRun) (row taskRow, err error) {
 	)
 }
 
-func (db *DB) formatOptionalTime(t *time.Time) any {
+func (db *core) formatOptionalTime(t *time.Time) any {
 	if t == nil {
 		return nil
 	}
@@ -224,7 +226,7 @@ func encodeObject(v map[string]any) (any, error) {
 }
 
 // ClaimTask claims the task with the oldest expired lease. It removes the leases of those that a Glance has ended.
-func (db *DB) ClaimTask(ctx context.Context, nodes []string, accept func(registry.TaskRun) bool) (r registry.TaskRun, ok bool, err error) {
+func (db *ImportTasks) ClaimTask(ctx context.Context, nodes []string, accept func(registry.TaskRun) bool) (r registry.TaskRun, ok bool, err error) {
 	lease := engine.NewToken()
 	for !ok {
 		id, err := db.findClaimable(ctx, nodes, accept)
@@ -260,7 +262,7 @@ func (db *DB) ClaimTask(ctx context.Context, nodes []string, accept func(registr
 
 // findClaimable returns the first task without a lease that has ended, or that the node accepts. Usually there is
 // none, so it takes no lock.
-func (db *DB) findClaimable(ctx context.Context, nodes []string, accept func(registry.TaskRun) bool) (id string, err error) {
+func (db *ImportTasks) findClaimable(ctx context.Context, nodes []string, accept func(registry.TaskRun) bool) (id string, err error) {
 	nodes = append([]string{""}, nodes...)
 	_, err = engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.TaskRun, error) {
 		t, err := parseTaskRun(c)
@@ -275,7 +277,7 @@ func (db *DB) findClaimable(ctx context.Context, nodes []string, accept func(reg
 }
 
 // RenewTask also changes updated_at: one hour later, a Glance ignores the task's lock on the image.
-func (db *DB) RenewTask(ctx context.Context, r registry.TaskRun, message string) error {
+func (db *ImportTasks) RenewTask(ctx context.Context, r registry.TaskRun, message string) error {
 	if err := registry.CheckText("Message", message, 65535); err != nil {
 		return err
 	}
@@ -306,13 +308,15 @@ func (w *writer) extendTaskLease(l registry.TaskLease) error {
 }
 
 // ReleaseTask ends the lease, and does not count the attempt.
-func (db *DB) ReleaseTask(ctx context.Context, r registry.TaskRun) error {
+func (db *ImportTasks) ReleaseTask(ctx context.Context, r registry.TaskRun) error {
 	_, err := db.runStatement(ctx, "release task", "UPDATE glimpse_tasks SET lease_until = 0, attempts = attempts - 1 WHERE task_id = ? AND lease = ?", r.ID, r.Lease)
 	return err
 }
 
 // EndTask stores the result of a task and changes its image.
-func (db *DB) EndTask(ctx context.Context, r registry.TaskRun, fn func(*registry.Imports) error) (image.Image, error) {
+func (db *ImportTasks) EndTask(
+	ctx context.Context, r registry.TaskRun, fn func(*registry.Imports) error,
+) (image.Image, error) {
 	if err := registry.CheckText("Message", r.Message, 65535); err != nil {
 		return image.Image{}, err
 	}
@@ -362,7 +366,7 @@ func (w *writer) removeQueries(taskID string) error {
 }
 
 // abandonTasks ends all tasks of Glimpse, and releases their images.
-func (db *DB) abandonTasks(ctx context.Context, message string) error {
+func (db *ImportTasks) abandonTasks(ctx context.Context, message string) error {
 	runs, err := engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.TaskRun, error) {
 		return registry.TaskRun{Lease: c[1].String, ID: c[0].String, ImageID: c[2].String, Status: registry.TaskFailure, Message: message}, nil
 	}, "SELECT g.task_id, g.lease, t.image_id FROM glimpse_tasks g JOIN tasks t ON t.id = g.task_id")
@@ -391,7 +395,7 @@ func (db *DB) abandonTasks(ctx context.Context, message string) error {
 
 // ReleaseImages queues the images that wait for an import, which nothing could continue without Glimpse's tables. The
 // reaper then deletes their data, and that of failed uploads. No node may run.
-func (db *DB) ReleaseImages(ctx context.Context) error {
+func (db *ImportTasks) ReleaseImages(ctx context.Context) error {
 	_, err := db.runStatement(ctx, "end uploads", "UPDATE glimpse_uploads SET lease_until = 0 WHERE state = 'live'")
 	if err != nil {
 		return err
@@ -400,7 +404,7 @@ func (db *DB) ReleaseImages(ctx context.Context) error {
 		return err
 	}
 	for {
-		if n, err := db.DiscardStaged(ctx, purgeBatch); n == 0 || err != nil {
+		if n, err := db.uploads.DiscardStaged(ctx, purgeBatch); n == 0 || err != nil {
 			return err
 		}
 	}

@@ -17,7 +17,7 @@ func TestTasksOfImageReadNoOtherTasks(t *testing.T) {
 		"ANALYZE TABLE tasks")
 	for _, owner := range []string{"", "p1"} {
 		rows := countRowsRead(t, db, func() {
-			all, err := db.Tasks(t.Context(), registry.TaskQuery{ImageID: "7", Owner: owner, Limit: 1000})
+			all, err := db.ImportTasks.Tasks(t.Context(), registry.TaskQuery{ImageID: "7", Owner: owner, Limit: 1000})
 			if err != nil || len(all) != 1 {
 				t.Errorf("got %v, %v", all, err)
 			}

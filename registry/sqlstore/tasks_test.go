@@ -15,7 +15,7 @@ import (
 )
 
 var taskTests = testGroup{
-	"task is stored with its image": func(t *testing.T, r registry.Registry) {
+	"task is stored with its image": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := startTask(t, r, newRun(m.ID), true)
 		if got := dbtest.GetImage(t, r, m.ID); got.Status != image.Importing || got.Properties[lockProperty] != run.ID {
@@ -51,7 +51,7 @@ var taskTests = testGroup{
 		_, err = r.EndTask(t.Context(), run, func(*registry.Imports) error { t.Error("the image of an ended task was changed"); return nil })
 		checkKind(t, err, image.Gone)
 	},
-	"import completes only with the lease of its task": func(t *testing.T, r registry.Registry) {
+	"import completes only with the lease of its task": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := startTask(t, r, newRun(m.ID), true)
 		up, err := r.BeginImport(t.Context(), m.ID, "main", "n1")
@@ -65,14 +65,14 @@ var taskTests = testGroup{
 		checkKind(t, complete("earlier"), image.Gone)
 		testkit.Must(t, complete(run.Lease))
 	},
-	"ended task has no lease": func(t *testing.T, r registry.Registry) {
+	"ended task has no lease": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := newRun(m.ID)
 		run.Status, run.ExpiresAt = registry.TaskSuccess, new(time.Now().Add(time.Hour))
 		startTask(t, r, run, false)
 		checkNotClaimable(t, r, run.ID)
 	},
-	"ended task has no signed URL": func(t *testing.T, r registry.Registry) {
+	"ended task has no signed URL": func(t *testing.T, r testRegistry) {
 		input := func(uri string) map[string]any {
 			return map[string]any{"import_req": map[string]any{"method": map[string]any{"name": "web-download", "uri": uri}}}
 		}
@@ -98,7 +98,7 @@ var taskTests = testGroup{
 		ended.Input, ended.Status = input(signed), registry.TaskSuccess
 		check(startTask(t, r, ended, false).ID, hidden)
 	},
-	"refused task leaves the image": func(t *testing.T, r registry.Registry) {
+	"refused task leaves the image": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := newRun(m.ID)
 		_, _, err := r.StartTask(t.Context(), run, true, func(m *image.Image, _ registry.StagedUpload) error {
@@ -113,7 +113,7 @@ var taskTests = testGroup{
 		_, _, err = r.StartTask(t.Context(), run, true, func(*image.Image, registry.StagedUpload) error { return nil })
 		checkKind(t, err, image.Conflict)
 	},
-	"released task is claimed": func(t *testing.T, r registry.Registry) {
+	"released task is claimed": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := startTask(t, r, newRun(m.ID), true)
 		checkNotClaimable(t, r, run.ID)
@@ -122,7 +122,7 @@ var taskTests = testGroup{
 			t.Errorf("got %#v %v", got, ok)
 		}
 	},
-	"task of one node": func(t *testing.T, r registry.Registry) {
+	"task of one node": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := newRun(m.ID)
 		run.Node = "n7"
@@ -135,7 +135,7 @@ var taskTests = testGroup{
 			t.Error("its own node can't claim it")
 		}
 	},
-	"one of four nodes claims a task": func(t *testing.T, r registry.Registry) {
+	"one of four nodes claims a task": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := startTask(t, r, newRun(m.ID), false)
 		claims := make(chan bool, 4)
@@ -158,7 +158,7 @@ var taskTests = testGroup{
 			t.Errorf("%d nodes have the task", owners)
 		}
 	},
-	"task of a deleted image ends": func(t *testing.T, r registry.Registry) {
+	"task of a deleted image ends": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := startTask(t, r, newRun(m.ID), true)
 		deleteImage(t, r, m.ID)
@@ -174,7 +174,7 @@ var taskTests = testGroup{
 			t.Errorf("got %#v %v", got, err)
 		}
 	},
-	"pages of tasks": func(t *testing.T, r registry.Registry) {
+	"pages of tasks": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		var ids []string
 		for range 5 {
@@ -211,7 +211,7 @@ var taskTests = testGroup{
 			}
 		}
 	},
-	"expired tasks disappear": func(t *testing.T, r registry.Registry) {
+	"expired tasks disappear": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := newRun(m.ID)
 		run.Status, run.ExpiresAt = registry.TaskSuccess, new(time.Now().Add(-time.Minute))
@@ -222,7 +222,7 @@ var taskTests = testGroup{
 		_, err := r.Task(t.Context(), run.ID)
 		checkKind(t, err, image.NotFound)
 	},
-	"unknown tasks": func(t *testing.T, r registry.Registry) {
+	"unknown tasks": func(t *testing.T, r testRegistry) {
 		_, err := r.Task(t.Context(), uuid.New().String())
 		checkKind(t, err, image.NotFound)
 		_, err = r.Tasks(t.Context(), registry.TaskQuery{Marker: uuid.New().String(), Limit: 1})
@@ -241,7 +241,7 @@ var taskTests = testGroup{
 }
 
 var expiredTaskTests = testGroup{
-	"another node claims the task": func(t *testing.T, r registry.Registry) {
+	"another node claims the task": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		old := startTask(t, r, newRun(m.ID), true)
 		run, ok := registry.TaskRun{}, false

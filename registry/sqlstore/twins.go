@@ -8,10 +8,11 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/engine"
+	"glimpse/registry/sqlstore/internal/urlcipher"
 )
 
 // Twins implements registry.Twins.
-func (db *DB) Twins(ctx context.Context, at image.Location) (all []registry.ImageLocation, err error) {
+func (db *Deletions) Twins(ctx context.Context, at image.Location) (all []registry.ImageLocation, err error) {
 	scan, err := db.scanFor(ctx, at.URL)
 	if err != nil {
 		return nil, err
@@ -36,7 +37,7 @@ func (w *writer) findTwins(at image.Location, which engine.Clause) (all []regist
 			return nil, err
 		}
 		l := registry.ImageLocation{ImageID: c[4].String, Location: w.db.parseLocation(c)}
-		if isEncrypted(l.URL) {
+		if urlcipher.IsEncrypted(l.URL) {
 			w.db.config.Log.Warn("a location can't be decrypted, so the data of deleted images stays in the stores: "+
 				"check metadata_encryption_key, or delete this image", "image", l.ImageID)
 			w.db.undecryptable.Store(new(l))
@@ -53,7 +54,7 @@ func (w *writer) findTwins(at image.Location, which engine.Clause) (all []regist
 }
 
 // UndecryptableImage returns the image whose location has stopped a deletion, or "". It does no I/O.
-func (db *DB) UndecryptableImage() string {
+func (db *Deletions) UndecryptableImage() string {
 	if l := db.undecryptable.Load(); l != nil {
 		return l.ImageID
 	}
@@ -61,7 +62,7 @@ func (db *DB) UndecryptableImage() string {
 }
 
 // RecheckUndecryptable forgets that location if it has changed or gone, and then returns true.
-func (db *DB) RecheckUndecryptable(ctx context.Context) bool {
+func (db *Deletions) RecheckUndecryptable(ctx context.Context) bool {
 	l := db.undecryptable.Load()
 	if l == nil {
 		return false
@@ -88,7 +89,7 @@ func (w *writer) findUsers(imageID string, at image.Location) (used bool, condit
 }
 
 // WaitingDeletions counts the recorded deletions that have not happened yet, by the id of their store.
-func (db *DB) WaitingDeletions(ctx context.Context) (map[string]int64, error) {
+func (db *Deletions) WaitingDeletions(ctx context.Context) (map[string]int64, error) {
 	defer db.pool.Observe("waiting deletions")()
 	const query = "SELECT store, COUNT(*) FROM glimpse_uploads WHERE locator <> ''" +
 		" AND (state IN ('failed', 'foreign') OR state = 'done' AND lease_until = ?) GROUP BY store"

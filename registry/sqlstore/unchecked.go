@@ -19,7 +19,7 @@ const isUnchecked = " i.id = l.image_id AND l.deleted = 0 AND i.deleted = 0 AND 
 	" AND NOT EXISTS (SELECT 1 FROM glimpse_location_audits d WHERE d.location_id = l.id AND d.damaged = 1)"
 
 // CountUnchecked reads all locations.
-func (db *DB) CountUnchecked(ctx context.Context) (images int, err error) {
+func (db *Audits) CountUnchecked(ctx context.Context) (images int, err error) {
 	defer db.pool.Observe("unchecked images")()
 	query := "SELECT COUNT(DISTINCT i.id) FROM image_locations l JOIN images i ON" + isUnchecked
 	err = db.pool.QueryRowContext(ctx, query).Scan(&images)
@@ -27,14 +27,14 @@ func (db *DB) CountUnchecked(ctx context.Context) (images int, err error) {
 }
 
 // UncheckedLocations reads all locations.
-func (db *DB) UncheckedLocations(ctx context.Context, n int) ([]registry.LocationAudit, error) {
+func (db *Audits) UncheckedLocations(ctx context.Context, n int) ([]registry.LocationAudit, error) {
 	return db.queryAudits(ctx, "unchecked images", auditColumns+" JOIN images i ON"+isUnchecked+
 		" WHERE a.claimed_until <= "+db.dialect.CurrentTime()+
 		" ORDER BY i.visibility = 'public' DESC, i.created_at DESC, l.id LIMIT ?", n)
 }
 
 // HoldingHosts returns the sorted names of the hosts with a hold on an image.
-func (db *DB) HoldingHosts(ctx context.Context, imageID string) ([]string, error) {
+func (db *Audits) HoldingHosts(ctx context.Context, imageID string) ([]string, error) {
 	defer db.pool.Observe("holder of an image")()
 	query := "SELECT host FROM glimpse_holds WHERE image_id = ? AND expires > " + db.dialect.CurrentTime()
 	hosts, err := engine.QueryStrings(ctx, db.pool, query, imageID)

@@ -11,7 +11,7 @@ import (
 )
 
 // testUncheckedLocations needs a registry without other images with a hash.
-func testUncheckedLocations(t *testing.T, r registry.Registry) {
+func testUncheckedLocations(t *testing.T, r testRegistry) {
 	add := func(url image.Secret, visibility image.Visibility) (string, int64) {
 		id, location := createLocation(t, r, url)
 		_, err := r.Update(t.Context(), id, func(m *image.Image) error {

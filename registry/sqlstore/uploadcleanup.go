@@ -10,7 +10,7 @@ import (
 )
 
 // AbortUpload ends the upload.
-func (db *DB) AbortUpload(ctx context.Context, token string, clean bool) error {
+func (db *Uploads) AbortUpload(ctx context.Context, token string, clean bool) error {
 	next := registry.UploadFailed
 	if clean {
 		next = registry.UploadClean
@@ -80,7 +80,7 @@ func (w *writer) setUploadState(a lockedUpload, next registry.UploadState) {
 }
 
 // MarkForDeletion marks complete uploads of this object as failed, so that the reaper deletes their data.
-func (db *DB) MarkForDeletion(ctx context.Context, imageID string, at image.Location) (found bool, err error) {
+func (db *Uploads) MarkForDeletion(ctx context.Context, imageID string, at image.Location) (found bool, err error) {
 	err = db.write(ctx, "retire upload", func(w *writer) (err error) {
 		found, err = w.markForDeletion(imageID, at)
 		return err
@@ -114,7 +114,7 @@ func (w *writer) markRemoved(old *record, m image.Image) error {
 }
 
 // uploadsOf returns the uploads of an image in these states.
-func (db *DB) uploadsOf(ctx context.Context, q engine.Querier, imageID string, states ...registry.UploadState) ([]registry.Upload, error) {
+func (db *core) uploadsOf(ctx context.Context, q engine.Querier, imageID string, states ...registry.UploadState) ([]registry.Upload, error) {
 	args := []any{imageID}
 	for _, s := range states {
 		args = append(args, string(s))
@@ -122,15 +122,15 @@ func (db *DB) uploadsOf(ctx context.Context, q engine.Querier, imageID string, s
 	return db.queryUploads(ctx, q, "SELECT "+uploadColumns+" FROM glimpse_uploads u WHERE u.image_id = ? AND u.state IN ("+engine.Placeholders(len(states))+")", args...)
 }
 
-func (db *DB) queryUploads(ctx context.Context, q engine.Querier, query string, args ...any) ([]registry.Upload, error) {
+func (db *core) queryUploads(ctx context.Context, q engine.Querier, query string, args ...any) ([]registry.Upload, error) {
 	return engine.QueryRows(ctx, q, func(c []engine.Cell) (registry.Upload, error) { return db.parseUpload(c), nil }, query, args...)
 }
 
 // HadLocation reads only the rows of one image.
-func (db *DB) HadLocation(ctx context.Context, imageID string, at image.Location) (bool, error) {
+func (db *Uploads) HadLocation(ctx context.Context, imageID string, at image.Location) (bool, error) {
 	urls, err := engine.QueryStrings(ctx, db.pool, "SELECT value FROM image_locations WHERE image_id = ?", imageID)
 	had := slices.ContainsFunc(urls, func(url string) bool {
-		return at.MayShareObject(image.Location{URL: db.urlCipher.decrypt(url), Metadata: at.Metadata})
+		return at.MayShareObject(image.Location{URL: db.urlCipher.Decrypt(url), Metadata: at.Metadata})
 	})
 	return had, db.pool.Wrap(ctx, "former locations", err)
 }

@@ -22,7 +22,7 @@ func errUploadOver() error {
 }
 
 // BeginUpload changes the image from queued to saving and creates an upload.
-func (db *DB) BeginUpload(ctx context.Context, imageID, store, node string) (registry.Upload, error) {
+func (db *Uploads) BeginUpload(ctx context.Context, imageID, store, node string) (registry.Upload, error) {
 	return db.insertUpload(ctx, "begin upload", imageID, store, node, func(w *writer, old *record, _ string) error {
 		m, err := w.changeImage(old, func(m *image.Image) error { return m.SetStatus(image.Saving) })
 		if err == nil {
@@ -33,7 +33,7 @@ func (db *DB) BeginUpload(ctx context.Context, imageID, store, node string) (reg
 }
 
 // BeginConversion creates an upload for the converted data of a running upload.
-func (db *DB) BeginConversion(ctx context.Context, original registry.Upload) (registry.Upload, error) {
+func (db *Uploads) BeginConversion(ctx context.Context, original registry.Upload) (registry.Upload, error) {
 	return db.insertUpload(ctx, "begin conversion", original.ImageID, original.Store, original.Node, func(w *writer, _ *record, _ string) error {
 		// The answer to an earlier call was lost if its upload has no locator.
 		w.Exec("DELETE FROM glimpse_uploads WHERE image_id = ? AND node = ? AND store = ? AND token <> ? AND state = ? AND locator = ''",
@@ -48,7 +48,7 @@ func (db *DB) BeginConversion(ctx context.Context, original registry.Upload) (re
 }
 
 // BeginCopy creates an upload that copies the data of an image. A deactivated image needs that for repairs and renames.
-func (db *DB) BeginCopy(ctx context.Context, imageID, store, node string) (registry.Upload, error) {
+func (db *Uploads) BeginCopy(ctx context.Context, imageID, store, node string) (registry.Upload, error) {
 	return db.insertUpload(ctx, "begin copy", imageID, store, node, func(_ *writer, old *record, _ string) error {
 		if old.Status == image.Deactivated {
 			return nil
@@ -58,7 +58,7 @@ func (db *DB) BeginCopy(ctx context.Context, imageID, store, node string) (regis
 }
 
 // insertUpload creates an upload. prepare checks and changes the image first; it gets the token of the upload.
-func (db *DB) insertUpload(ctx context.Context, op, imageID, store, node string, prepare func(w *writer, old *record, token string) error) (up registry.Upload, err error) {
+func (db *Uploads) insertUpload(ctx context.Context, op, imageID, store, node string, prepare func(w *writer, old *record, token string) error) (up registry.Upload, err error) {
 	request := registry.UploadRequestOf(ctx)
 	call, _ := registry.CallOf(ctx)
 	token := newUploadToken(call.ID, imageID, request)
@@ -96,8 +96,8 @@ func (w *writer) insertLiveUpload(token, imageID, store, node string, isFirst bo
 }
 
 // SaveLocator stores the URL of the object.
-func (db *DB) SaveLocator(ctx context.Context, token string, at image.Secret) error {
-	locator, err := db.urlCipher.encrypt(at) // it may contain credentials
+func (db *Uploads) SaveLocator(ctx context.Context, token string, at image.Secret) error {
+	locator, err := db.urlCipher.Encrypt(at) // it may contain credentials
 	if err = cmp.Or(registry.CheckText("Location", at.Reveal(), 65535), err); err != nil {
 		return err
 	}
@@ -105,12 +105,12 @@ func (db *DB) SaveLocator(ctx context.Context, token string, at image.Secret) er
 }
 
 // RenewUpload extends the lease to its full length.
-func (db *DB) RenewUpload(ctx context.Context, token string) error {
+func (db *Uploads) RenewUpload(ctx context.Context, token string) error {
 	return db.updateLiveUpload(ctx, "renew upload", token, "lease_until = "+db.dialect.CurrentTime()+" + ?", db.config.UploadLease.Microseconds())
 }
 
 // updateLiveUpload changes a live upload of an existing image. It locks only its row.
-func (db *DB) updateLiveUpload(ctx context.Context, op, token, set string, arg any) error {
+func (db *Uploads) updateLiveUpload(ctx context.Context, op, token, set string, arg any) error {
 	return db.write(ctx, op, func(w *writer) error {
 		if w.Exec("UPDATE glimpse_uploads SET "+set+" WHERE token = ? AND state = ?", arg, token, string(registry.UploadLive)) == 0 {
 			return errUploadOver()
@@ -155,15 +155,15 @@ func (w *writer) loadUpload(token string, lock bool) (lockedUpload, error) {
 	return lockedUpload{Upload: w.db.parseUpload(c), expired: c[8].Bool(), imageDeleted: c[9].Int() == 0, keepsData: c[10].Int() > 0, newest: c[11].Int() == 0, imageMissing: c[12].Int() == 0}, nil
 }
 
-func (db *DB) parseUpload(c []engine.Cell) registry.Upload {
+func (db *core) parseUpload(c []engine.Cell) registry.Upload {
 	return registry.Upload{
 		Token: c[0].String, ImageID: c[1].String, Store: c[2].String, Node: c[3].String, First: c[4].Bool(),
-		Locator: db.urlCipher.decrypt(c[5].String), State: registry.UploadState(c[6].String), LeaseUntil: time.UnixMicro(c[7].Int()).UTC(),
+		Locator: db.urlCipher.Decrypt(c[5].String), State: registry.UploadState(c[6].String), LeaseUntil: time.UnixMicro(c[7].Int()).UTC(),
 	}
 }
 
 // withLockedUpload locks the image and then the upload, and calls fn. old is nil if the image is deleted.
-func (db *DB) withLockedUpload(ctx context.Context, op, token string, fn func(w *writer, a lockedUpload, old *record) error) error {
+func (db *core) withLockedUpload(ctx context.Context, op, token string, fn func(w *writer, a lockedUpload, old *record) error) error {
 	return db.write(ctx, op, func(w *writer) error {
 		imageID := w.Value("SELECT image_id FROM glimpse_uploads WHERE token = ?", token)
 		if !imageID.Valid {

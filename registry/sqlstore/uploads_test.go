@@ -19,7 +19,7 @@ import (
 )
 
 var uploadTests = testGroup{
-	"a completed upload makes the image active": func(t *testing.T, r registry.Registry) {
+	"a completed upload makes the image active": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up := beginUpload(t, r, m.ID)
 		if up.ImageID != m.ID || len(up.Token) != 32 || up.Store != "main" || up.Node != "n1" || !up.First || up.State != registry.UploadLive || time.Until(up.LeaseUntil) < time.Minute {
@@ -56,7 +56,7 @@ var uploadTests = testGroup{
 		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, false))
 		checkStatus(t, r, m.ID, image.Active)
 	},
-	"only one of several concurrent uploads begins": func(t *testing.T, r registry.Registry) {
+	"only one of several concurrent uploads begins": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		var won atomic.Int32
 		var wg sync.WaitGroup
@@ -75,7 +75,7 @@ var uploadTests = testGroup{
 			t.Errorf("%d uploads began", won.Load())
 		}
 	},
-	"only a queued image accepts an upload": func(t *testing.T, r registry.Registry) {
+	"only a queued image accepts an upload": func(t *testing.T, r testRegistry) {
 		for _, status := range []image.Status{image.Saving, image.Active, image.Deactivated, image.Importing, image.Uploading, image.Killed} {
 			m := dbtest.NewQueuedImage()
 			m.Status = status
@@ -91,7 +91,7 @@ var uploadTests = testGroup{
 		_, err = r.BeginUpload(t.Context(), m.ID, "main", "n1")
 		checkKind(t, err, image.NotFound)
 	},
-	"a second upload can follow a failed one": func(t *testing.T, r registry.Registry) {
+	"a second upload can follow a failed one": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		one := beginUpload(t, r, m.ID)
 		testkit.Must(t, r.SaveLocator(t.Context(), one.Token, "file:///one"))
@@ -113,7 +113,7 @@ var uploadTests = testGroup{
 		_, err = r.CompleteUpload(t.Context(), two.Token, activation("file:///two"))
 		testkit.Must(t, err)
 	},
-	"AbortUpload can be repeated": func(t *testing.T, r registry.Registry) {
+	"AbortUpload can be repeated": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up := beginUpload(t, r, m.ID)
 		for _, clean := range []bool{true, true, false} {
@@ -122,7 +122,7 @@ var uploadTests = testGroup{
 		checkToClean(t, r, up.Token, false)
 		reap(t, r, up.Token, false)
 	},
-	"an image without formats does not become active": func(t *testing.T, r registry.Registry) {
+	"an image without formats does not become active": func(t *testing.T, r testRegistry) {
 		m := dbtest.NewQueuedImage()
 		m.DiskFormat = nil
 		dbtest.CreateImage(t, r, m)
@@ -133,7 +133,7 @@ var uploadTests = testGroup{
 			t.Errorf("got %#v", got)
 		}
 	},
-	"an upload ends when its image is deleted": func(t *testing.T, r registry.Registry) {
+	"an upload ends when its image is deleted": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up := beginUpload(t, r, m.ID)
 		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///d"))
@@ -145,7 +145,7 @@ var uploadTests = testGroup{
 		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, false))
 		reap(t, r, up.Token, true)
 	},
-	"data of a deleted image is cleaned up": func(t *testing.T, r registry.Registry) {
+	"data of a deleted image is cleaned up": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up := beginUpload(t, r, m.ID)
 		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///dd"))
@@ -162,7 +162,7 @@ var uploadTests = testGroup{
 		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, true))
 		checkToClean(t, r, up.Token, false)
 	},
-	"data of an image in pending_delete is kept": func(t *testing.T, r registry.Registry) {
+	"data of an image in pending_delete is kept": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up := beginUpload(t, r, m.ID)
 		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///dp"))
@@ -172,7 +172,7 @@ var uploadTests = testGroup{
 		checkToClean(t, r, up.Token, false)
 		reap(t, r, up.Token, false)
 	},
-	"data that another image uses is kept": func(t *testing.T, r registry.Registry) {
+	"data that another image uses is kept": func(t *testing.T, r testRegistry) {
 		other := dbtest.NewQueuedImage()
 		other.Status = image.Active
 		other.Locations = []image.Location{{URL: "file:///named", Status: "active"}}
@@ -186,14 +186,14 @@ var uploadTests = testGroup{
 		reap(t, r, up.Token, true)
 	},
 	"URLs of other projects' images are found": testNamedByOthers,
-	"an upload without data needs no cleanup": func(t *testing.T, r registry.Registry) {
+	"an upload without data needs no cleanup": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up := beginUpload(t, r, m.ID)
 		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, false))
 		reap(t, r, up.Token, false)
 		checkToClean(t, r, up.Token, false)
 	},
-	"an unknown token is rejected": func(t *testing.T, r registry.Registry) {
+	"an unknown token is rejected": func(t *testing.T, r testRegistry) {
 		token := "00000000000000000000000000000000"
 		checkKind(t, r.RenewUpload(t.Context(), token), image.Gone)
 		checkKind(t, r.SaveLocator(t.Context(), token, "file:///n"), image.Gone)
@@ -205,7 +205,7 @@ var uploadTests = testGroup{
 			t.Errorf("UploadExists: %v %v", ok, err)
 		}
 	},
-	"a running upload is not cleaned up": func(t *testing.T, r registry.Registry) {
+	"a running upload is not cleaned up": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up := beginUpload(t, r, m.ID)
 		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///live"))
@@ -214,7 +214,7 @@ var uploadTests = testGroup{
 		_, err := r.CompleteUpload(t.Context(), up.Token, activation("file:///live"))
 		testkit.Must(t, err)
 	},
-	"a completed copy adds a location": func(t *testing.T, r registry.Registry) {
+	"a completed copy adds a location": func(t *testing.T, r testRegistry) {
 		_, err := r.BeginCopy(t.Context(), dbtest.CreateImage(t, r, dbtest.NewQueuedImage()).ID, "main", "n1")
 		checkKind(t, err, image.Conflict)
 		m := activeImage(t, r, "file:///first")
@@ -241,7 +241,7 @@ var uploadTests = testGroup{
 		deleteImage(t, r, m.ID)
 		checkToClean(t, r, up.Token, true)
 	},
-	"an aborted copy can't be completed": func(t *testing.T, r registry.Registry) {
+	"an aborted copy can't be completed": func(t *testing.T, r testRegistry) {
 		m := activeImage(t, r, "file:///first")
 		up, err := r.BeginCopy(t.Context(), m.ID, "other", "n1")
 		testkit.Must(t, err)
@@ -255,7 +255,7 @@ var uploadTests = testGroup{
 		}
 	},
 	// Only the node with the local folder can delete the data of a deleted image in it.
-	"only the node with the folder deletes its data": func(t *testing.T, r registry.Registry) {
+	"only the node with the folder deletes its data": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up := beginUpload(t, r, m.ID) // by node n1, to the store main
 		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///doneelsewhere"))
@@ -273,7 +273,7 @@ var uploadTests = testGroup{
 		checkListed(t, r, up.Token, registry.StoreAccess{Node: "n2", LocalStores: []string{"b", "main"}}, false)
 	},
 	// MarkForDeletion must find the upload of a copy after its location was removed.
-	"the data of a deleted location is cleaned up": func(t *testing.T, r registry.Registry) {
+	"the data of a deleted location is cleaned up": func(t *testing.T, r testRegistry) {
 		m := activeImage(t, r, "file:///retired1")
 		up, err := r.BeginCopy(t.Context(), m.ID, "other", "n1")
 		testkit.Must(t, err)
@@ -305,7 +305,7 @@ var uploadTests = testGroup{
 	},
 	// Objects that stay in a store are listed until they are deleted, also those of images that
 	// a Glance has uploaded.
-	"data that a store refused to delete is listed": func(t *testing.T, r registry.Registry) {
+	"data that a store refused to delete is listed": func(t *testing.T, r testRegistry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		const at = "s3://AK:SK@host/bucket/orphan"
 		_, err := r.ReleaseObject(t.Context(), m.ID, "main", "n1", at)
@@ -329,7 +329,7 @@ var uploadTests = testGroup{
 		reap(t, r, up.Token, false)
 	},
 	// The data of an image that a Glance has uploaded is listed after the deletion of the image.
-	"data of a Glance is listed after the deletion": func(t *testing.T, r registry.Registry) {
+	"data of a Glance is listed after the deletion": func(t *testing.T, r testRegistry) {
 		const at = "file:///adopted"
 		m := activeImage(t, r, at)
 		listed := func() (found []registry.Upload) {
@@ -351,7 +351,7 @@ var uploadTests = testGroup{
 	},
 	"a correct object replaces a damaged one": testReplaceLocation,
 	// Nova repeats an interrupted upload with the rest of its file.
-	"a repeated request does not continue an upload": func(t *testing.T, r registry.Registry) {
+	"a repeated request does not continue an upload": func(t *testing.T, r testRegistry) {
 		for name, begin := range map[string]func(context.Context, string, string, string) (registry.Upload, error){"upload": r.BeginUpload, "staging": r.BeginStaging} {
 			request := func(id string, size int64) registry.UploadRequest { return registry.UploadRequest{ID: id, Size: size} }
 			for _, c := range []struct {

@@ -29,7 +29,9 @@ func (w *writer) markUploadsDue(imageID string) {
 }
 
 // UploadsToClean returns expired uploads only after another lease.
-func (db *DB) UploadsToClean(ctx context.Context, n int, within registry.StoreAccess) ([]registry.Upload, error) {
+func (db *Deletions) UploadsToClean(
+	ctx context.Context, n int, within registry.StoreAccess,
+) ([]registry.Upload, error) {
 	defer db.pool.Observe("lapsed uploads")()
 	candidates, err := db.candidateUploads(ctx)
 	if err != nil {
@@ -42,7 +44,7 @@ func (db *DB) UploadsToClean(ctx context.Context, n int, within registry.StoreAc
 }
 
 // WaitingUploads does not advance the walk, so that UploadsToClean then finds the same uploads.
-func (db *DB) WaitingUploads(ctx context.Context, after string, n int) ([]registry.Upload, error) {
+func (db *Deletions) WaitingUploads(ctx context.Context, after string, n int) ([]registry.Upload, error) {
 	defer db.pool.Observe("lapsed uploads")()
 	defer db.walkedUpload.Store(db.walkedUpload.Load())
 	candidates, err := db.candidateUploads(ctx)
@@ -57,14 +59,14 @@ func (db *DB) WaitingUploads(ctx context.Context, after string, n int) ([]regist
 }
 
 // AssignUpload corrects the store and the node of an upload.
-func (db *DB) AssignUpload(ctx context.Context, up registry.Upload, store, node string) error {
+func (db *Deletions) AssignUpload(ctx context.Context, up registry.Upload, store, node string) error {
 	const query = "UPDATE glimpse_uploads SET store = ?, node = ? WHERE token = ? AND store = ? AND node = ?"
 	_, err := db.runStatement(ctx, "assign upload", query, store, node, up.Token, up.Store, up.Node)
 	return err
 }
 
 // candidateUploads returns the table u of the uploads to read. A command runs once, so it reads all uploads.
-func (db *DB) candidateUploads(ctx context.Context) (string, error) {
+func (db *Deletions) candidateUploads(ctx context.Context) (string, error) {
 	if u := db.user.Load(); u == nil || u.command {
 		return "glimpse_uploads u", nil
 	}
@@ -85,7 +87,7 @@ func (db *DB) candidateUploads(ctx context.Context) (string, error) {
 
 // walkUploads returns the ids of the next walkedUploads uploads. After the last upload, the walk continues with the first one.
 // The walk begins at a random id, so that nodes and their restarts read different uploads.
-func (db *DB) walkUploads(ctx context.Context) (ids []string, err error) {
+func (db *Deletions) walkUploads(ctx context.Context) (ids []string, err error) {
 	after := db.walkedUpload.Load()
 	if after == 0 {
 		if err := db.pool.QueryRowContext(ctx, "SELECT COALESCE(MAX(id), 0) FROM glimpse_uploads").Scan(&after); err != nil {
@@ -112,7 +114,7 @@ func (db *DB) walkUploads(ctx context.Context) (ids []string, err error) {
 }
 
 // needsCleaning selects the uploads u of images i for the reaper of a node.
-func (db *DB) needsCleaning(within registry.StoreAccess) engine.Clause {
+func (db *Deletions) needsCleaning(within registry.StoreAccess) engine.Clause {
 	var args []any
 	here := ""
 	if within.Stores != nil {

@@ -33,10 +33,10 @@ func TestNodeFindsDeletedImagesAmongMany(t *testing.T) {
 		const walks = 4
 		ctx, db := t.Context(), openSyncedDB(t, Config{URL: url})
 		testkit.Must(t, engine.RunStatements(ctx, db.pool.DB, []string{"INSERT INTO glimpse_setting (name, value) VALUES ('secret', 's')"}))
-		testkit.Must(t, db.Join(ctx, "node"))
+		testkit.Must(t, db.Owners.Join(ctx, "node"))
 		addUploadedImages(t, db, walks*walkedUploads)
 		search := func(db *DB) (ids []string) {
-			all, err := db.UploadsToClean(ctx, 100, registry.StoreAccess{Stores: []string{"main"}})
+			all, err := db.Deletions.UploadsToClean(ctx, 100, registry.StoreAccess{Stores: []string{"main"}})
 			testkit.Must(t, err)
 			for _, up := range all {
 				ids = append(ids, up.ImageID)
@@ -52,11 +52,11 @@ func TestNodeFindsDeletedImagesAmongMany(t *testing.T) {
 			}
 		}
 		for id, status := range map[string]image.Status{"i1": image.Deleted, "i2": image.PendingDelete} {
-			_, err := db.Update(ctx, id, func(m *image.Image) error { return m.SetStatus(status) })
+			_, err := db.Images.Update(ctx, id, func(m *image.Image) error { return m.SetStatus(status) })
 			testkit.Must(t, err)
 		}
 		eachSearchFinds("i1")
-		_, err := db.FinishDelete(ctx, "i2", 0)
+		_, err := db.Deletions.FinishDelete(ctx, "i2", 0)
 		testkit.Must(t, err)
 		eachSearchFinds("i1", "i2")
 
@@ -73,7 +73,7 @@ func TestNodeFindsDeletedImagesAmongMany(t *testing.T) {
 		if found != 1 {
 			t.Fatalf("%d of %d searches find the image that Glance has deleted, want 1", found, walks)
 		}
-		_, err = db.ReapUpload(ctx, "i250")
+		_, err = db.Deletions.ReapUpload(ctx, "i250")
 		testkit.Must(t, err)
 		eachSearchFinds("i1", "i2", "i250") // until the data is gone
 	})

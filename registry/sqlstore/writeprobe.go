@@ -8,7 +8,7 @@ import (
 
 // ProbeWrite commits a change that leaves no row behind. A server whose binary log has no space holds this commit like
 // all others. ProbeWrite does nothing with SQLite, which reports a full disk as an error.
-func (db *DB) ProbeWrite(ctx context.Context, node string) error {
+func (db *Nodes) ProbeWrite(ctx context.Context, node string) error {
 	if !db.pool.HasServer() {
 		return nil
 	}

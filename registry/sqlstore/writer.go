@@ -6,12 +6,13 @@ import (
 
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/engine"
+	"glimpse/registry/sqlstore/internal/leases"
 )
 
 // writer is a transaction that can lock images. engine.Tx says how it handles errors.
 type writer struct {
 	*engine.Tx
-	db *DB
+	db *core
 	// place is the row that the next new location gets; see findPlace. 0: a new row.
 	place int64
 	// unpublished lists the locked images with an unchanged version; see publishLocks.
@@ -23,11 +24,11 @@ type writer struct {
 }
 
 // write is engine.Pool.Write for records. Each attempt first checks the lease of a service and its call, and publishes its locks last.
-func (db *DB) write(ctx context.Context, op string, fn func(w *writer) error) error {
+func (db *core) write(ctx context.Context, op string, fn func(w *writer) error) error {
 	var share string
 	attempt := func(tx *engine.Tx) error {
 		w := &writer{Tx: tx, db: db, share: &share}
-		if err := w.checkServiceLease(); err != nil {
+		if err := leases.Check(tx); err != nil {
 			return err
 		}
 		if err := w.takeCall(); err != nil {
@@ -54,8 +55,13 @@ func (db *DB) write(ctx context.Context, op string, fn func(w *writer) error) er
 	return db.pool.Write(ctx, op, attempt)
 }
 
+// writeTx is write for the packages below internal.
+func (db *core) writeTx(ctx context.Context, op string, fn func(*engine.Tx) error) error {
+	return db.write(ctx, op, func(w *writer) error { return fn(w.Tx) })
+}
+
 // runStatement executes a single statement in a transaction, and returns the number of matched rows.
-func (db *DB) runStatement(ctx context.Context, op, query string, args ...any) (n int, err error) {
+func (db *core) runStatement(ctx context.Context, op, query string, args ...any) (n int, err error) {
 	err = db.write(ctx, op, func(w *writer) error {
 		n = int(w.Exec(query, args...))
 		return nil
@@ -68,7 +74,7 @@ func (db *DB) runStatement(ctx context.Context, op, query string, args ...any) (
 
 // encrypt returns the text of a URL for the database.
 func (w *writer) encrypt(url image.Secret) string {
-	text, err := w.db.urlCipher.encrypt(url)
+	text, err := w.db.urlCipher.Encrypt(url)
 	w.Fail(err)
 	return text
 }

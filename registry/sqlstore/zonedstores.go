@@ -14,13 +14,13 @@ import (
 const replacedRecordAge = time.Hour
 
 // isLiveRecord is the condition for a record s and the row n of its node.
-func (db *DB) isLiveRecord() string {
+func (db *Nodes) isLiveRecord() string {
 	//mutate:replace TestStoreWorkersAreLiveNodesOfZone AND n.epoch = s.epoch =>
 	return "n.id = s.node AND n.epoch = s.epoch AND n.beat + n.ttl > " + db.dialect.CurrentTime()
 }
 
 // RecordStores replaces the records of a node.
-func (db *DB) RecordStores(ctx context.Context, node string, records []registry.StoreRecord) error {
+func (db *Nodes) RecordStores(ctx context.Context, node string, records []registry.StoreRecord) error {
 	for _, r := range records {
 		err := cmp.Or(registry.CheckText("A store's id", r.Store, 255), registry.CheckText("A store's zone", r.Zone, 255),
 			registry.CheckText("The node's name", r.NodeName, 255))
@@ -43,7 +43,7 @@ func (db *DB) RecordStores(ctx context.Context, node string, records []registry.
 }
 
 // StoreRecords returns the records of all nodes.
-func (db *DB) StoreRecords(ctx context.Context) ([]registry.StoreRecord, error) {
+func (db *Nodes) StoreRecords(ctx context.Context) ([]registry.StoreRecord, error) {
 	defer db.pool.Observe("store records")()
 	all, err := engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.StoreRecord, error) {
 		return registry.StoreRecord{
@@ -56,7 +56,7 @@ func (db *DB) StoreRecords(ctx context.Context) ([]registry.StoreRecord, error) 
 }
 
 // StoreWorkers returns the nodes that can work on a store now.
-func (db *DB) StoreWorkers(ctx context.Context, store string) ([]registry.NodeRow, error) {
+func (db *Nodes) StoreWorkers(ctx context.Context, store string) ([]registry.NodeRow, error) {
 	defer db.pool.Observe("store workers")()
 	all, err := engine.QueryRows(ctx, db.pool, parseNode, "SELECT "+nodeColumns+" FROM glimpse_zoned_stores s JOIN glimpse_nodes n ON "+
 		//mutate:replace TestStoresAndNodesKeepRecordsOfOthers s.store = ? AND => ? <> '' AND
@@ -65,7 +65,7 @@ func (db *DB) StoreWorkers(ctx context.Context, store string) ([]registry.NodeRo
 }
 
 // ForgetStore removes the records of a store.
-func (db *DB) ForgetStore(ctx context.Context, store string) error {
+func (db *Nodes) ForgetStore(ctx context.Context, store string) error {
 	return db.write(ctx, "forget store", func(w *writer) error {
 		c := w.Row("SELECT s.node_name FROM glimpse_zoned_stores s JOIN glimpse_nodes n ON "+db.isLiveRecord()+" WHERE s.store = ?", store)
 		if c != nil {

@@ -24,11 +24,11 @@ func TestStoreWorkersAreLiveNodesOfZone(t *testing.T) {
 			{ID: "earlier version", Zone: "site", Role: "member", Epoch: 2, TTL: time.Hour},
 			{ID: "centre", Zone: "centre", Role: "member", Epoch: 1, TTL: time.Hour},
 		} {
-			testkit.Must(t, db.SaveHeartbeat(ctx, n))
+			testkit.Must(t, db.Nodes.SaveHeartbeat(ctx, n))
 			r := registry.StoreRecord{Store: "ceph", Zone: "site", Epoch: 1, InZone: n.Zone == "site", Description: "{}"}
-			testkit.Must(t, db.RecordStores(ctx, n.ID, []registry.StoreRecord{r}))
+			testkit.Must(t, db.Nodes.RecordStores(ctx, n.ID, []registry.StoreRecord{r}))
 		}
-		workers, err := db.StoreWorkers(ctx, "ceph")
+		workers, err := db.Nodes.StoreWorkers(ctx, "ceph")
 		testkit.Must(t, err)
 		var ids []string
 		for _, n := range workers {
@@ -37,7 +37,7 @@ func TestStoreWorkersAreLiveNodesOfZone(t *testing.T) {
 		if want := []string{"edge", "member", "a-draining"}; !slices.Equal(ids, want) {
 			t.Errorf("workers: %v, want %v", ids, want)
 		}
-		records, err := db.StoreRecords(ctx)
+		records, err := db.Nodes.StoreRecords(ctx)
 		if err != nil || len(records) != 7 || !records[0].InZone || records[6].Node != "centre" || !records[6].Live {
 			t.Errorf("the record of another zone must come last: %+v, %v", records, err)
 		}
@@ -47,28 +47,28 @@ func TestStoreWorkersAreLiveNodesOfZone(t *testing.T) {
 func TestStoreIsForgottenOnlyWithoutRunningNodes(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
-		testkit.Must(t, db.SaveHeartbeat(ctx, registry.NodeRow{ID: "n", Epoch: 1, TTL: time.Hour}))
-		testkit.Must(t, db.RecordStores(ctx, "n", []registry.StoreRecord{{Store: "a", Epoch: 1}, {Store: "b", Epoch: 1}}))
+		testkit.Must(t, db.Nodes.SaveHeartbeat(ctx, registry.NodeRow{ID: "n", Epoch: 1, TTL: time.Hour}))
+		testkit.Must(t, db.Nodes.RecordStores(ctx, "n", []registry.StoreRecord{{Store: "a", Epoch: 1}, {Store: "b", Epoch: 1}}))
 		rules := []registry.RuleRecord{{Store: "a", Node: "n", Rules: "{}"}, {Store: "b", Node: "n", Rules: "{}"}}
-		testkit.Must(t, db.RecordRules(ctx, rules, nil))
-		updateImports(t, db, dbtest.CreateImage(t, db, dbtest.NewQueuedImage()).ID, func(x *registry.Imports) {
+		testkit.Must(t, db.Keeping.RecordRules(ctx, rules, nil))
+		updateImports(t, db.Registry, dbtest.CreateImage(t, db.Registry, dbtest.NewQueuedImage()).ID, func(x *registry.Imports) {
 			x.Jobs = []*registry.CopyJob{{Store: "a", State: registry.CopyByRule}, {Store: "b", State: registry.CopyByRule}}
 		})
-		if err := db.ForgetStore(ctx, "a"); image.KindOf(err) != image.Conflict {
+		if err := db.Nodes.ForgetStore(ctx, "a"); image.KindOf(err) != image.Conflict {
 			t.Errorf("with a running node: %v", err)
 		}
-		testkit.Must(t, db.RemoveNode(ctx, "n", 1))
-		testkit.Must(t, db.ForgetStore(ctx, "a"))
-		if err := db.ForgetStore(ctx, "a"); image.KindOf(err) != image.NotFound {
+		testkit.Must(t, db.Nodes.RemoveNode(ctx, "n", 1))
+		testkit.Must(t, db.Nodes.ForgetStore(ctx, "a"))
+		if err := db.Nodes.ForgetStore(ctx, "a"); image.KindOf(err) != image.NotFound {
 			t.Errorf("a second time: %v", err)
 		}
-		if records, err := db.StoreRecords(ctx); err != nil || len(records) != 1 || records[0].Store != "b" {
+		if records, err := db.Nodes.StoreRecords(ctx); err != nil || len(records) != 1 || records[0].Store != "b" {
 			t.Errorf("records: %+v, %v", records, err)
 		}
-		if rules, err := db.RuleRecords(ctx); err != nil || len(rules) != 1 || rules[0].Store != "b" {
+		if rules, err := db.Keeping.RuleRecords(ctx); err != nil || len(rules) != 1 || rules[0].Store != "b" {
 			t.Errorf("rules: %+v, %v", rules, err)
 		}
-		jobs, err := db.DueCopies(ctx, registry.CopyQuery{RuleStores: []string{"a", "b"}})
+		jobs, err := db.ImportTasks.DueCopies(ctx, registry.CopyQuery{RuleStores: []string{"a", "b"}})
 		if err != nil || len(jobs) != 1 || jobs[0].Store != "b" {
 			t.Errorf("jobs: %+v, %v", jobs, err)
 		}
@@ -79,16 +79,16 @@ func TestRecordsOfReplacedNodesAreRemoved(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
 		record := func(node string, inZone bool) (nodes []string) {
-			testkit.Must(t, db.RecordStores(ctx, node, []registry.StoreRecord{{Store: "ceph", InZone: inZone}}))
+			testkit.Must(t, db.Nodes.RecordStores(ctx, node, []registry.StoreRecord{{Store: "ceph", InZone: inZone}}))
 			dbtest.ExecAll(t, db.pool, "UPDATE glimpse_zoned_stores SET recorded = 0")
-			all, err := db.StoreRecords(ctx)
+			all, err := db.Nodes.StoreRecords(ctx)
 			testkit.Must(t, err)
 			for _, r := range all {
 				nodes = append(nodes, r.Node)
 			}
 			return nodes
 		}
-		testkit.Must(t, db.SaveHeartbeat(ctx, registry.NodeRow{ID: "centre", TTL: time.Hour}))
+		testkit.Must(t, db.Nodes.SaveHeartbeat(ctx, registry.NodeRow{ID: "centre", TTL: time.Hour}))
 		record("former", true)
 		if got := record("centre", false); !slices.Equal(got, []string{"former", "centre"}) {
 			t.Errorf("while the site is away: %v", got)
@@ -104,8 +104,8 @@ func TestStoresAndNodesKeepRecordsOfOthers(t *testing.T) {
 		ctx := t.Context()
 		record := func(node, store, want string) {
 			t.Helper()
-			testkit.Must(t, db.RecordStores(ctx, node, []registry.StoreRecord{{Store: store, InZone: true, Epoch: 1}}))
-			all, err := db.StoreRecords(ctx)
+			testkit.Must(t, db.Nodes.RecordStores(ctx, node, []registry.StoreRecord{{Store: store, InZone: true, Epoch: 1}}))
+			all, err := db.Nodes.StoreRecords(ctx)
 			var got []string
 			for _, r := range all {
 				got = append(got, r.Store+"/"+r.Node)
@@ -124,16 +124,16 @@ func TestStoresAndNodesKeepRecordsOfOthers(t *testing.T) {
 		record("2", "b", "a/1 b/2")
 		long := strings.Repeat("x", 256)
 		for _, r := range []registry.StoreRecord{{Store: long}, {Zone: long}, {NodeName: long}} {
-			checkKind(t, db.RecordStores(ctx, "2", []registry.StoreRecord{r}), image.Invalid)
+			checkKind(t, db.Nodes.RecordStores(ctx, "2", []registry.StoreRecord{r}), image.Invalid)
 		}
 		sendBeat(t, db, "2")
-		if workers, err := db.StoreWorkers(ctx, "a"); err != nil || len(workers) > 0 {
+		if workers, err := db.Nodes.StoreWorkers(ctx, "a"); err != nil || len(workers) > 0 {
 			t.Errorf("the node of another store is a worker: %v, %v", workers, err)
 		}
-		updateImports(t, db, dbtest.CreateImage(t, db, imageInStores("i")).ID, func(x *registry.Imports) {
+		updateImports(t, db.Registry, dbtest.CreateImage(t, db.Registry, imageInStores("i")).ID, func(x *registry.Imports) {
 			x.Jobs = []*registry.CopyJob{{Store: "a", State: registry.CopyRequested}}
 		})
-		testkit.Must(t, db.ForgetStore(ctx, "a"))
+		testkit.Must(t, db.Nodes.ForgetStore(ctx, "a"))
 		dbtest.CheckRows(t, db.pool, listJobs, "i/a/requested")
 	})
 }

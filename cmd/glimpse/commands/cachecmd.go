@@ -39,7 +39,9 @@ func (f configFlags) withCaches(ctx context.Context, use storage.Use, fn func(*s
 	if err != nil {
 		return err
 	}
-	return f.withSchema(ctx, use, func(db *sqlstore.DB) error { return fn(db, opsapi.AllCaches{Config: c, DB: db}) })
+	return f.withSchema(ctx, use, func(db *sqlstore.DB) error {
+		return fn(db, opsapi.AllCaches{Config: c, DB: db.Caches})
+	})
 }
 
 // withUpstreamNode calls fn if the node is in front of another Image service. Then only the running node knows its cache.
@@ -94,7 +96,7 @@ func (c cacheQueue) Run(ctx context.Context, out io.Writer) error {
 		if err := checkZones(ctx, db, c.Zones); err != nil {
 			return err
 		}
-		return forEachActiveImage(ctx, out, db, "queued", c.Images, func(ctx context.Context, id string) error { return db.QueueImage(ctx, id, 0, c.Zones...) })
+		return forEachActiveImage(ctx, out, db, "queued", c.Images, func(ctx context.Context, id string) error { return db.Caches.QueueImage(ctx, id, 0, c.Zones...) })
 	})
 }
 
@@ -103,7 +105,7 @@ func checkZones(ctx context.Context, db *sqlstore.DB, zones []string) error {
 	if len(zones) == 0 {
 		return nil
 	}
-	nodes, err := db.LiveNodes(ctx)
+	nodes, err := db.Nodes.LiveNodes(ctx)
 	if err != nil {
 		return err
 	}
@@ -149,7 +151,7 @@ type cachePin struct {
 
 func (c cachePin) Run(ctx context.Context, out io.Writer) error {
 	return c.withCacheOrders(ctx, func(db *sqlstore.DB) error {
-		return forEachActiveImage(ctx, out, db, "pinned", c.Images, db.PinImage)
+		return forEachActiveImage(ctx, out, db, "pinned", c.Images, db.Caches.PinImage)
 	})
 }
 
@@ -167,7 +169,7 @@ func (c cacheUnpin) Run(ctx context.Context, out io.Writer) error {
 				errs = append(errs, err)
 				continue
 			}
-			found, err := db.UnpinImage(ctx, id)
+			found, err := db.Caches.UnpinImage(ctx, id)
 			switch {
 			case err != nil:
 				errs = append(errs, err)
@@ -222,10 +224,10 @@ func (c cacheRemove) Run(ctx context.Context, out io.Writer) error {
 				id, err = imagenames.FindIDToRemove(ctx, db, id)
 			}
 			if err == nil {
-				_, err = db.UnqueueImages(ctx, id)
+				_, err = db.Caches.UnqueueImages(ctx, id)
 			}
 			if err == nil {
-				err = db.RemoveCachedImages(ctx, id)
+				err = db.Caches.RemoveCachedImages(ctx, id)
 			}
 			switch {
 			case err != nil:

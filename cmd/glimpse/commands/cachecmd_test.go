@@ -27,18 +27,18 @@ func TestCacheListNamesQueuedImagesAndZones(t *testing.T) {
 	testkit.Must(t, err)
 	defer db.Close()
 	create := func(name string) string {
-		m, err := db.Create(t.Context(), image.Image{ID: uuid.New().String(), Name: &name, Status: image.Queued, Visibility: image.Private})
+		m, err := db.Images.Create(t.Context(), image.Image{ID: uuid.New().String(), Name: &name, Status: image.Queued, Visibility: image.Private})
 		testkit.Must(t, err)
 		return m.ID
 	}
 	waiting, both, pinned := create("debian"), create("fedora"), create("ubuntu")
-	testkit.Must(t, db.QueueImage(t.Context(), waiting, 0, "west", "east"))
-	testkit.Must(t, db.QueueImage(t.Context(), both, 0, "west"))
-	testkit.Must(t, db.QueueImage(t.Context(), both, 0))
-	testkit.Must(t, db.PinImage(t.Context(), pinned))
+	testkit.Must(t, db.Caches.QueueImage(t.Context(), waiting, 0, "west", "east"))
+	testkit.Must(t, db.Caches.QueueImage(t.Context(), both, 0, "west"))
+	testkit.Must(t, db.Caches.QueueImage(t.Context(), both, 0))
+	testkit.Must(t, db.Caches.PinImage(t.Context(), pinned))
 	idle := create("arch")
-	testkit.Must(t, db.PinImage(t.Context(), idle))
-	_, err = db.UnqueueImages(t.Context(), idle)
+	testkit.Must(t, db.Caches.PinImage(t.Context(), idle))
+	_, err = db.Caches.UnqueueImages(t.Context(), idle)
 	testkit.Must(t, err)
 	code, out, errs := runCommand("cache", "list", "--set", "registry.url="+url, "--set", "data_dir="+t.TempDir(), "--set", "listen.ops=127.0.0.1:1")
 	for _, want := range []string{"debian", "queued for east, west", "queued for any zone, west", "ubuntu", "queued, pinned", "arch", "not cached, pinned"} {

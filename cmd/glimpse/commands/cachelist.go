@@ -60,11 +60,11 @@ func (c cacheList) Run(ctx context.Context, out io.Writer) error {
 
 // loadCacheRows reads the queue first, because an image leaves it after its data is cached.
 func loadCacheRows(ctx context.Context, db *sqlstore.DB, caches opsapi.AllCaches) (rows []cacheRow, err error) {
-	queued, err := db.QueuedImages(ctx)
+	queued, err := db.Caches.QueuedImages(ctx)
 	if err != nil {
 		return nil, err
 	}
-	zones, err := db.QueuedZones(ctx)
+	zones, err := db.Caches.QueuedZones(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func loadCacheRows(ctx context.Context, db *sqlstore.DB, caches opsapi.AllCaches
 	if err != nil {
 		return nil, err
 	}
-	pinned, err := db.PinnedImages(ctx)
+	pinned, err := db.Caches.PinnedImages(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func loadCacheRows(ctx context.Context, db *sqlstore.DB, caches opsapi.AllCaches
 			add(cacheRow{ID: id, State: "not cached"})
 		}
 	}
-	names, err := db.ImageNames(ctx, ids)
+	names, err := db.Caches.ImageNames(ctx, ids)
 	for i := range rows {
 		rows[i].Name = names[rows[i].ID]
 	}

@@ -149,7 +149,7 @@ func (c dbSync) Run(ctx context.Context, out io.Writer) error {
 			return err
 		}
 		if c.AcceptEmpty {
-			if err := db.AcceptLoss(ctx); err != nil {
+			if err := db.Settings.AcceptLoss(ctx); err != nil {
 				return err
 			}
 		} else if storage.LacksRecords(ctx, cfg, db) { // no error: deployment tools run this command before each start
@@ -219,17 +219,17 @@ func (c dbRemove) cleanUp(ctx context.Context, out io.Writer, db *sqlstore.DB) e
 	if err := db.UpgradeEarlierSchema(ctx); err != nil {
 		return err
 	}
-	held, err := db.ReleaseHeldImages(ctx)
+	held, err := db.Disks.ReleaseHeldImages(ctx)
 	if err != nil {
 		return err
 	}
 	if held > 0 {
 		fmt.Fprintf(out, "compute hosts use %d deleted images: glance-scrubber deletes their data\n", held)
 	}
-	if err := db.ReleaseImages(ctx); err != nil {
+	if err := db.ImportTasks.ReleaseImages(ctx); err != nil {
 		return err
 	}
-	left, err := db.UploadsToClean(ctx, 1, registry.StoreAccess{})
+	left, err := db.Deletions.UploadsToClean(ctx, 1, registry.StoreAccess{})
 	if err != nil || len(left) == 0 {
 		return err
 	}
@@ -283,10 +283,10 @@ func (c dbPurge) Run(ctx context.Context, out io.Writer) error {
 		if c.Images {
 			uerr = c.abandonUnfoundFiles(ctx, db, out)
 		}
-		own, oerr := db.PurgeLeftovers(ctx, min(c.Age, node.PurgeAge)) // it also soft-deletes expired tasks
+		own, oerr := db.Purger.PurgeLeftovers(ctx, min(c.Age, node.PurgeAge)) // it also soft-deletes expired tasks
 		//mutate:replace TestCommandsRemoveOnlyWhatTheirFlagsName c.Age => 0
 		//mutate:replace TestCommandsRemoveOnlyWhatTheirFlagsName c.Images => true
-		deleted, err := db.PurgeDeleted(ctx, c.Age, c.Images)
+		deleted, err := db.Purger.PurgeDeleted(ctx, c.Age, c.Images)
 		fmt.Fprintf(out, "removed %d rows from Glance's tables and %d from Glimpse's\n", deleted, own.Done)
 		return errors.Join(err, oerr, uerr)
 	})
@@ -294,7 +294,7 @@ func (c dbPurge) Run(ctx context.Context, out io.Writer) error {
 
 // abandonUnfoundFiles ends the deletions of lost files, which would keep the rows of their images for ever.
 func (c dbPurge) abandonUnfoundFiles(ctx context.Context, db *sqlstore.DB, out io.Writer) error {
-	ended, err := db.AbandonUnfoundFiles(ctx, c.Age)
+	ended, err := db.Deletions.AbandonUnfoundFiles(ctx, c.Age)
 	for _, up := range ended {
 		fmt.Fprintf(out, "ended the deletion of a file that no node has found: image %s, store %s\n",
 			up.ImageID, up.Store)

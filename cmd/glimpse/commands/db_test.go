@@ -50,7 +50,7 @@ func TestCheckNamesMissingStores(t *testing.T) {
 	testkit.Must(t, err)
 	defer db.Close()
 	at := image.Location{URL: "file:///archive/x", Metadata: map[string]string{"store": "archive"}}
-	_, err = db.Create(t.Context(), image.Image{ID: uuid.New().String(), Status: image.Active, Visibility: image.Private, Locations: []image.Location{at}})
+	_, err = db.Images.Create(t.Context(), image.Image{ID: uuid.New().String(), Status: image.Active, Visibility: image.Private, Locations: []image.Location{at}})
 	testkit.Must(t, err)
 	code, out, errs := runCommand("db", "check", "--set", "registry.url=sqlite:"+file, "--set", "data_dir="+t.TempDir())
 	if code != 0 || !strings.Contains(out, "stores that are missing in this configuration: archive\n") {

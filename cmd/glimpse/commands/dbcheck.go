@@ -95,7 +95,7 @@ func (c dbCheck) Run(ctx context.Context, out io.Writer) error {
 	}
 	return c.withStoresFor(ctx, use, func(ctx context.Context, w *storage.Admin) error {
 		if c.AcceptUnknown {
-			if err := w.DB.ForgetRestore(ctx); err != nil {
+			if err := w.DB.Settings.ForgetRestore(ctx); err != nil {
 				return err
 			}
 		}
@@ -125,7 +125,7 @@ func (c dbCheck) check(ctx context.Context, w *storage.Admin) (checkReport, erro
 	r.Locations, r.Skipped, r.Incomplete, r.sinceRestore = result.Locations, result.Skipped, result.Incomplete, result.SinceRestore
 	missing, merr := w.MissingStores(ctx)
 	r.MissingStores = missing
-	paused, perr := w.DB.CheckOwners(ctx)
+	paused, perr := w.DB.Owners.CheckOwners(ctx)
 	if errors.Is(paused, registry.ErrCopiedDatabase) && w.IsOnOtherDatabase(ctx) {
 		paused = registry.ErrOtherDatabase
 	}

@@ -14,10 +14,10 @@ type dbClaim struct{ configFlags }
 func (c dbClaim) Run(ctx context.Context, out io.Writer) error {
 	return c.withSchema(ctx, storage.Writing, func(db *sqlstore.DB) error {
 		// The list of owners is tied to the cluster secret, which a database lacks before its first node.
-		if _, err := storage.LoadClusterSettings(ctx, db); err != nil {
+		if _, err := storage.LoadClusterSettings(ctx, db.Settings); err != nil {
 			return fmt.Errorf("%w (run glimpse db sync to create Glimpse's tables)", err)
 		}
-		nodes, err := db.Claim(ctx)
+		nodes, err := db.Owners.Claim(ctx)
 		if err != nil {
 			return err
 		}
@@ -28,7 +28,7 @@ func (c dbClaim) Run(ctx context.Context, out io.Writer) error {
 
 // reportKeptKeys lists each key once. Only the token of the user who has deleted an image could delete its key.
 func reportKeptKeys(ctx context.Context, out io.Writer, db *sqlstore.DB) error {
-	keys, err := db.KeptKeys(ctx)
+	keys, err := db.Deletions.KeptKeys(ctx)
 	if err != nil || len(keys) == 0 {
 		return err
 	}
@@ -39,7 +39,7 @@ func reportKeptKeys(ctx context.Context, out io.Writer, db *sqlstore.DB) error {
 		if err != nil {
 			return err
 		}
-		if err := db.ForgetKeptKey(ctx, k); err != nil {
+		if err := db.Deletions.ForgetKeptKey(ctx, k); err != nil {
 			return err
 		}
 	}

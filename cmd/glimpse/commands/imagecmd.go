@@ -29,7 +29,7 @@ func (c imageRestore) Run(ctx context.Context, out io.Writer) error {
 	return c.withEvents(ctx, func(db *sqlstore.DB) error {
 		var errs []error
 		for _, what := range c.Images {
-			m, err := imagenames.ByIDOrName(ctx, db, what, true, db.RestoreImage)
+			m, err := imagenames.ByIDOrName(ctx, db, what, true, db.Deletions.RestoreImage)
 			if err == nil {
 				fmt.Fprintln(out, "restored", m.ID)
 				if m.Status == image.Deactivated {

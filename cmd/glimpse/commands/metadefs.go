@@ -64,7 +64,7 @@ func (c metadefsLoad) Run(ctx context.Context, out io.Writer) error {
 	return c.withDB(ctx, func(db *sqlstore.DB) error {
 		var failed []error
 		for _, file := range files {
-			name, done, err := loadMetadefs(ctx, db, file, c.Existing)
+			name, done, err := loadMetadefs(ctx, db.Metadefs, file, c.Existing)
 			if err != nil {
 				failed = append(failed, fmt.Errorf("%s: %w", file, err))
 				continue
@@ -129,13 +129,13 @@ func (c metadefsExport) Run(ctx context.Context, out io.Writer) error {
 		used := map[string]bool{}
 		q := registry.NamespaceQuery{Admin: true, SortKey: "id", Ascending: true, Limit: 100}
 		for {
-			page, err := db.Namespaces(ctx, q)
+			page, err := db.Metadefs.Namespaces(ctx, q)
 			if err != nil {
 				return err
 			}
 			for _, n := range page {
 				file := filepath.Join(c.Dir, metadefFileName(n.Name, used))
-				if err := exportMetadefs(ctx, db, n.Name, file); err != nil {
+				if err := exportMetadefs(ctx, db.Metadefs, n.Name, file); err != nil {
 					return fmt.Errorf("namespace %s: %w", printable(n.Name), err)
 				}
 				fmt.Fprintln(out, "wrote", file)
@@ -190,7 +190,7 @@ func (c metadefsUnload) Run(ctx context.Context, out io.Writer) error {
 		return errors.New("this command deletes all metadata definitions, also those that users have created; run it again with --yes")
 	}
 	return c.withDB(ctx, func(db *sqlstore.DB) error {
-		if err := db.DeleteMetadefs(ctx); err != nil {
+		if err := db.Metadefs.DeleteMetadefs(ctx); err != nil {
 			return err
 		}
 		_, err := fmt.Fprintln(out, "deleted all metadata definitions")

@@ -120,7 +120,7 @@ func (c policyCheck) loadImage(ctx context.Context) (s policySubject, err error)
 		if s.image, err = imagenames.Find(ctx, db, c.Image); err != nil {
 			return err
 		}
-		member, err := db.Member(ctx, s.image.ID, c.Project)
+		member, err := db.Images.Member(ctx, s.image.ID, c.Project)
 		s.membership = member.Status
 		if image.KindOf(err) == image.NotFound {
 			err = nil

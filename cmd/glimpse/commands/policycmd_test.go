@@ -52,11 +52,11 @@ func TestPolicyCheckReadsImageFromDatabase(t *testing.T) {
 	defer db.Close()
 	ids, owner := map[image.Visibility]string{}, "q"
 	for _, v := range []image.Visibility{image.Public, image.Private, image.Shared} {
-		m, err := db.Create(t.Context(), image.Image{ID: uuid.New().String(), Status: image.Queued, Visibility: v, Owner: &owner})
+		m, err := db.Images.Create(t.Context(), image.Image{ID: uuid.New().String(), Status: image.Queued, Visibility: v, Owner: &owner})
 		testkit.Must(t, err)
 		ids[v] = m.ID
 	}
-	if _, err := db.AddMember(t.Context(), ids[image.Shared], "p", -1); err != nil {
+	if _, err := db.Images.AddMember(t.Context(), ids[image.Shared], "p", -1); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
@@ -83,10 +83,10 @@ func TestPolicyCheckReadsImageFromDatabase(t *testing.T) {
 	check("--as member --project stranger modify_member", 4, "member_id is None")
 	check("--as admin --project stranger modify_member", 0, "is not a member", "can see the image anyway")
 	check("--as member --project p get_image", 0, "with the status pending", "only accepted images", "member_id is p")
-	_, err = db.SetMemberStatus(t.Context(), ids[image.Shared], "p", "accepted")
+	_, err = db.Images.SetMemberStatus(t.Context(), ids[image.Shared], "p", "accepted")
 	testkit.Must(t, err)
 	check("--as member --project p get_image", 0, "with the status accepted.\n")
-	_, err = db.Update(t.Context(), ids[image.Shared], func(m *image.Image) error { m.Visibility = image.Private; return nil })
+	_, err = db.Images.Update(t.Context(), ids[image.Shared], func(m *image.Image) error { m.Visibility = image.Private; return nil })
 	testkit.Must(t, err)
 	check("--as member --project p get_image", 4, "only while the visibility is shared")
 }

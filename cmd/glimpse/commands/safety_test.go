@@ -135,7 +135,7 @@ func TestPurgeOfImagesFreesTheIDOfALostFile(t *testing.T) {
 	db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: database})
 	testkit.Must(t, err)
 	defer db.Close()
-	_, err = db.ReleaseObject(t.Context(), id, "local", registry.UnknownNode, image.Secret("file:///lost/"+id))
+	_, err = db.Deletions.ReleaseObject(t.Context(), id, "local", registry.UnknownNode, image.Secret("file:///lost/"+id))
 	testkit.Must(t, err)
 	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second))) // the database counts whole seconds
 	s.operator("db purge --age 0s", 0)

@@ -41,7 +41,7 @@ func (c storeKeep) Run(ctx context.Context, out io.Writer) error {
 		if len(stores) == 0 {
 			stores = rules.StoreIDs()
 		}
-		all, err := keeping.Preview(ctx, w.DB, w.DB, rules, stores, w.CopyLimits())
+		all, err := keeping.Preview(ctx, w.DB.Keeping, w.DB.Images, rules, stores, w.CopyLimits())
 		if err != nil {
 			return err
 		}

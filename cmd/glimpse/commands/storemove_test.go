@@ -150,9 +150,9 @@ func TestDeletedImagesWithDataMoveToo(t *testing.T) {
 	testkit.Must(t, err)
 	defer db.Close()
 	held, restorable := s.push("--name held", 3000), s.pushQcow2("--name restorable")
-	testkit.Must(t, db.HoldImage(t.Context(), held, "host", false))
+	testkit.Must(t, db.Disks.HoldImage(t.Context(), held, "host", false))
 	s.user("image delete "+held+" "+restorable, 0)
-	_, err = db.FinishDelete(t.Context(), held, -time.Hour)
+	_, err = db.Deletions.FinishDelete(t.Context(), held, -time.Hour)
 	testkit.Must(t, err)
 
 	s.operator("store list --images a", 0, held+"\n", restorable+"\n", held+" is deleted")
@@ -166,7 +166,7 @@ func TestDeletedImagesWithDataMoveToo(t *testing.T) {
 		expectFiles(t, a, id, 0)
 		expectFiles(t, b, id, 1)
 	}
-	m, err := db.HeldImage(t.Context(), held)
+	m, err := db.Disks.HeldImage(t.Context(), held)
 	if err != nil || len(m.Locations) != 1 || m.Locations[0].Metadata["store"] != "b" {
 		t.Errorf("%+v, %v", m, err)
 	}
@@ -175,7 +175,7 @@ func TestDeletedImagesWithDataMoveToo(t *testing.T) {
 	if m := s.record(restorable); m["disk_format"] != "qcow2" {
 		t.Errorf("the deleted image was converted: %v", m)
 	}
-	testkit.Must(t, db.EndHold(t.Context(), held, "host"))
+	testkit.Must(t, db.Disks.EndHold(t.Context(), held, "host"))
 	s.operator("service run scrubber", 0)
 	expectFiles(t, b, held, 0)
 }

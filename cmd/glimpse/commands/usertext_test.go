@@ -33,7 +33,7 @@ func TestCommandsPrintNoEscapesOfUsers(t *testing.T) {
 	text := "a\x1b[31m\nforged"
 	m := image.Image{ID: uuid.New().String(), Status: image.Queued, Visibility: image.Public, Owner: &text}
 	m.Properties = map[string]string{"team": text}
-	_, err = db.Create(t.Context(), m)
+	_, err = db.Images.Create(t.Context(), m)
 	testkit.Must(t, err)
 	for _, args := range [][]string{{"db", "metadefs", "load", dir}, {"policy", "check", "--as", "member", "get_image", m.ID}} {
 		_, out, errs := runCommand(append(args, "--set", set)...)

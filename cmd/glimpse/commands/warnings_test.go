@@ -26,8 +26,8 @@ func TestCommandsWarnOfDataThatStaysInItsStore(t *testing.T) {
 		db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: "sqlite:" + file})
 		testkit.Must(t, err)
 		// The reaper keeps all data of an image without rows for its locations.
-		m := origintest.Queue(t, db, func(m *image.Image) { m.Locations = []image.Location{origintest.Location("main", m.ID)} })
-		_, err = db.ReleaseForeign(t.Context(), m.ID, "main", "", "other://user:sesame@127.0.0.1:1/disk")
+		m := origintest.Queue(t, db.Images, func(m *image.Image) { m.Locations = []image.Location{origintest.Location("main", m.ID)} })
+		_, err = db.Deletions.ReleaseForeign(t.Context(), m.ID, "main", "", "other://user:sesame@127.0.0.1:1/disk")
 		testkit.Must(t, err)
 		testkit.Must(t, db.Close())
 

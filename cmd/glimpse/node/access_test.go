@@ -132,7 +132,7 @@ func TestChangeByGlanceEndsAccessAfterMaxStaleness(t *testing.T) {
 	n := startNode(t, discardLog(), trustHeaders, "registry.max_staleness=0s")
 	img, other := n.user().as("p", memberRoles).upload(`"visibility": "community"`, "data"), n.user().as("q", memberRoles)
 	other.expect(200, "GET", img+"/file", "")
-	_, err := n.db.Update(t.Context(), path.Base(img), func(m *image.Image) error { m.Visibility = image.Private; return nil })
+	_, err := n.db.Images.Update(t.Context(), path.Base(img), func(m *image.Image) error { m.Visibility = image.Private; return nil })
 	testkit.Must(t, err)
 	other.expect(404, "GET", img+"/file", "")
 }
@@ -196,7 +196,7 @@ func TestCacheShareSelectsImagesWithCommonData(t *testing.T) {
 // dataOf returns the data of the image with this path, as a download finds it.
 func (r *testNode) dataOf(img string) operations.Data {
 	r.t.Helper()
-	m, err := r.db.Get(r.t.Context(), path.Base(img))
+	m, err := r.db.Images.Get(r.t.Context(), path.Base(img))
 	testkit.Must(r.t, err)
 	d, err := r.operations.Downloader.Data(r.t.Context(), m)
 	testkit.Must(r.t, err)

@@ -14,6 +14,7 @@ import (
 	"glimpse/cmd/glimpse/node/storage"
 	"glimpse/registry"
 	"glimpse/registry/delegate"
+	"glimpse/registry/sqlstore"
 )
 
 // openDelegate lets a member of a cluster send its transactions to a node near the database, or run those of far nodes.
@@ -27,7 +28,8 @@ func (s *imageService) openDelegate(context.Context) error {
 		return err
 	}
 	s.delegate = delegate.New(delegate.Config{
-		Self: s.id, Database: s.db, MayBeFar: c.Cluster.Profile == "wan" || c.Cluster.Edge, Version: s.program.version, Settings: settings,
+		Database: delegateDatabase{s.db, s.db.Uploads, s.db.Nodes},
+		Self:     s.id, MayBeFar: c.Cluster.Profile == "wan" || c.Cluster.Edge, Version: s.program.version, Settings: settings,
 		MaxQuestion: transport.MaxQuestion, Log: s.log,
 		Epoch: func() uint32 { return cl.members.Self().Epoch },
 		IsMember: func(id string) bool {
@@ -52,4 +54,11 @@ func transactionSettings(c config.Config, secret []byte) (string, error) {
 	}
 	err := json.NewEncoder(h).Encode(values)
 	return hex.EncodeToString(h.Sum(nil)), err
+}
+
+// delegateDatabase implements delegate.Database.
+type delegateDatabase struct {
+	*sqlstore.DB
+	*sqlstore.Uploads
+	*sqlstore.Nodes
 }

@@ -14,6 +14,7 @@ import (
 	"glimpse/cmd/glimpse/ops/opsapi"
 	"glimpse/cmd/glimpse/ops/status"
 	"glimpse/registry/base/ask"
+	"glimpse/registry/sqlstore"
 )
 
 const (
@@ -36,7 +37,7 @@ func newComparison(n *Node) *diagnosis.Comparison {
 		},
 	}
 	if c.Registry.Upstream == "" {
-		node.Database = n.db
+		node.Database = comparedDatabase{n.db, n.db.Nodes, n.db.Inventory, n.db.Owners}
 	}
 	if cl != nil {
 		node.InDatabase = func() bool { return cl.heartbeat.IsLive() }
@@ -112,4 +113,12 @@ func (s statusSource) check(ctx context.Context, id string) (c status.Check, err
 		return c, errors.ErrUnsupported
 	}
 	return c, err
+}
+
+// comparedDatabase implements diagnosis.Database.
+type comparedDatabase struct {
+	*sqlstore.DB
+	*sqlstore.Nodes
+	*sqlstore.Inventory
+	*sqlstore.Owners
 }

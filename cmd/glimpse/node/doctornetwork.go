@@ -51,7 +51,7 @@ func (n *Node) gossipPeers(ctx context.Context) (self doctor.Peer, others []doct
 	if n.config.Registry.Upstream == "" {
 		ctx, cancel := context.WithTimeout(ctx, doctor.ContactTime/2)
 		defer cancel()
-		rows, _ := n.db.LiveNodes(ctx) // the check of the database reports the error
+		rows, _ := n.db.Nodes.LiveNodes(ctx) // the check of the database reports the error
 		for _, row := range rows {
 			m := storage.ToNode(row)
 			isKnown := m.ID == n.id || slices.ContainsFunc(others, func(p doctor.Peer) bool { return p.ID == m.ID })

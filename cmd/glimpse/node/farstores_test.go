@@ -103,7 +103,7 @@ func (c *farCloud) start(zone string, stores []string, sets ...string) *testNode
 	c.nodes = append(c.nodes, node)
 	testkit.WaitUntil(t, "the node may delete data", func() bool {
 		c.nodes[0].cluster.heartbeat.Trigger() // shows that the database is no copy
-		return n.db.CheckMember(t.Context()) == nil
+		return n.db.Owners.CheckMember(t.Context()) == nil
 	})
 	for _, other := range c.nodes {
 		testkit.WaitUntil(t, "the nodes know each other", func() bool { return len(other.cluster.Others()) == len(c.nodes)-1 })
@@ -161,7 +161,7 @@ func TestNodesAndCommandsWorkInStoresOfOtherZones(t *testing.T) {
 		c.expectFiles(way.away, id)
 
 		command := c.openCommand(way.from)
-		m, err := command.DB.Get(t.Context(), id)
+		m, err := command.DB.Images.Get(t.Context(), id)
 		testkit.Must(t, err)
 		if v, err := command.Copier.Verify(t.Context(), m, m.Locations[0], nil); err != nil || !v.Good() || v.Bytes != int64(len(data)) {
 			t.Errorf("verify: %+v %v", v, err)
@@ -170,7 +170,7 @@ func TestNodesAndCommandsWorkInStoresOfOtherZones(t *testing.T) {
 		u.expect(204, "DELETE", "/v2/stores/"+way.away+"/"+id, "")
 		c.expectFiles(way.away)
 
-		m, err = command.DB.Get(t.Context(), id)
+		m, err = command.DB.Images.Get(t.Context(), id)
 		testkit.Must(t, err)
 		testkit.Must(t, command.Copier.Copy(t.Context(), m, way.away, nil))
 		c.expectFiles(way.away, id)
@@ -197,7 +197,7 @@ func TestNodesAndCommandsWorkInStoresOfOtherZones(t *testing.T) {
 		}
 
 		// The caller can name an upload, but the database decides.
-		owners, err := command.DB.ObjectOwners(t.Context(), []string{id})
+		owners, err := command.DB.Inventory.ObjectOwners(t.Context(), []string{id})
 		testkit.Must(t, err)
 		far, _ := backends.As[interface {
 			Dispose(context.Context, registry.Upload) error
@@ -225,7 +225,7 @@ func TestZoneWithoutNodeIsServedByNodesWithCredentials(t *testing.T) {
 
 	// A Glance deletes only the record if it can't reach the store.
 	img := centre.user().with("X-Image-Meta-Store", "site").upload("", "data")
-	_, err := centre.db.Update(t.Context(), path.Base(img), func(m *image.Image) error { return m.SetStatus(image.Deleted) })
+	_, err := centre.db.Images.Update(t.Context(), path.Base(img), func(m *image.Image) error { return m.SetStatus(image.Deleted) })
 	testkit.Must(t, err)
 	_, err = centre.stores.ReaperPass(centre.reaper)(t.Context())
 	testkit.Must(t, err)
@@ -241,7 +241,8 @@ func TestZoneWithoutNodeIsServedByNodesWithCredentials(t *testing.T) {
 // statFrom asks a worker in the name of a node, whatever its role is.
 func statFrom(t *testing.T, caller, worker *testNode) error {
 	service := farstore.New(farstore.Config{
-		Registry: caller.db, Dial: func(ctx context.Context, n registry.NodeRow) (net.Conn, error) {
+		Registry: sqltest.JoinParts(caller.db),
+		Dial: func(ctx context.Context, n registry.NodeRow) (net.Conn, error) {
 			return caller.cluster.peers.OpenStoreWork(ctx, storage.ToNode(n), "")
 		},
 	})

@@ -102,7 +102,7 @@ func TestDoctorNamesImageThatIsSavingForDays(t *testing.T) {
 	slow, left := saving(72*time.Hour), saving(72*time.Hour)
 	exec("UPDATE glimpse_uploads SET state = 'live', lease_until = 1 << 62 WHERE image_id = ?", slow)
 	exec("DELETE FROM glimpse_uploads WHERE image_id = ?", left) // as in an upload of a Glance
-	if ids, err := a.db.StuckImages(t.Context(), 10); err != nil || !slices.Equal(ids, []string{left}) {
+	if ids, err := a.db.Inventory.StuckImages(t.Context(), 10); err != nil || !slices.Equal(ids, []string{left}) {
 		t.Errorf("got %v, %v, want %s", ids, err, left)
 	}
 	testkit.WaitUntil(t, "the doctor names the image", func() bool { return strings.Contains(fmt.Sprint(a.examine().Findings), left) })

@@ -17,6 +17,7 @@ import (
 	"glimpse/registry/base/meter"
 	"glimpse/registry/base/vfs"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore"
 )
 
 // openHistory comes early, so that the history ends after the last transfer.
@@ -57,7 +58,7 @@ func (n *Node) expectedNodes() (all []activity.Node) {
 
 // describeImages lets the history name and measure images.
 func (s *imageService) describeImages(context.Context) error {
-	s.activity.Database = s.db
+	s.activity.Database = activityDatabase{s.db.Images, s.db.Inventory}
 	s.activity.StoreOf = func(l image.Location) string {
 		if st := s.imageStores.Of(l); st != nil {
 			return st.ID
@@ -86,4 +87,10 @@ func (n *Node) trackFetches(storeOf func(chunk.Object) string) func(chunk.Object
 			e.End(r)
 		}
 	}
+}
+
+// activityDatabase implements activity.Database.
+type activityDatabase struct {
+	*sqlstore.Images
+	*sqlstore.Inventory
 }

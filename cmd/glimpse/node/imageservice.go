@@ -51,7 +51,7 @@ type imageService struct {
 func (s *imageService) openRecords(context.Context) error {
 	//mutate:replace TestChangeByGlanceEndsAccessAfterMaxStaleness s.config.Registry.MaxStaleness => 1 << 40
 	c := registry.RecordCacheConfig{MaxStaleness: s.config.Registry.MaxStaleness, OutageGrace: s.config.Registry.OutageGrace, OnStale: s.metrics.observeStale}
-	db := s.delegate.Wrap(s.db)
+	db := s.delegate.Wrap(s.db.Registry)
 	s.disks = registry.NewCachedDisks(db, c)
 	c.Cluster, c.Log = s.cluster.leaseConfig(s.id, s.config, s.log), s.log
 	if c.Cluster != nil {
@@ -64,7 +64,9 @@ func (s *imageService) openRecords(context.Context) error {
 	s.records = registry.NewRecordCache(db, c)
 	s.registry = s.records.WithInvalidation(db)
 	s.onClose(func(context.Context) error { s.disks.Close(); s.records.Close(); return nil })
-	s.inBackground(func(ctx context.Context) { diagnosis.LogMissingStores(ctx, s.config, s.db, s.log) })
+	s.inBackground(func(ctx context.Context) {
+		diagnosis.LogMissingStores(ctx, s.config, s.db.Inventory, s.db.Nodes, s.log)
+	})
 	return nil
 }
 
@@ -99,7 +101,7 @@ func (s *imageService) openStores(ctx context.Context) (err error) {
 		//mutate:replace TestNodeNoticesZoneThatLeaves HasNodes: s.hasNodes, =>
 		IsZoneRunning: s.cluster.isZoneRunning, HasNodes: s.hasNodes,
 	})
-	s.aside.store = s.origin.Health.NewStoreProbe(s.db.NewestLocations)
+	s.aside.store = s.origin.Health.NewStoreProbe(s.db.Inventory.NewestLocations)
 	return nil
 }
 
@@ -135,7 +137,7 @@ func (s *imageService) openCache(ctx context.Context) error {
 	s.onClose(s.origin.Close)
 	// The node may have cached data before it got the database.
 	s.inBackground(func(ctx context.Context) {
-		if n := upstream.Adopt(ctx, s.reads, s.settings.Geometry, s.db, s.origin.Resolver); n > 0 {
+		if n := upstream.Adopt(ctx, s.reads, s.settings.Geometry, s.db.Images, s.origin.Resolver); n > 0 {
 			s.log.InfoContext(ctx, "images that were cached without the database stay in the cache", "images", n)
 		}
 	})
@@ -185,8 +187,8 @@ func (s *imageService) openOperations(ctx context.Context) error {
 		peers = s.cluster
 	}
 	s.caching = caching.New(caching.Config{
-		Downloader: s.operations.Downloader,
-		Registry:   s.registry, Cache: s.cache, Geometry: g, NodeID: s.id, NodeName: c.NodeName(), Zone: c.Node.Zone, Peers: peers,
+		Registry: s.db.Caches, Images: s.registry, Downloader: s.operations.Downloader,
+		Cache: s.cache, Geometry: g, NodeID: s.id, NodeName: c.NodeName(), Zone: c.Node.Zone, Peers: peers,
 		Owns: s.cluster.ownsExtent(), KeepsCopy: s.cluster.keepsCopy(), API: apiAddress(s.cluster, c), StatisticsFile: filepath.Join(c.DataDir, "cache-statistics"), Log: s.log,
 	})
 	if err := s.caching.Start(ctx); err != nil && s.offline == nil { // see completeStart
@@ -216,7 +218,8 @@ func (s *imageService) openAPI(ctx context.Context) error {
 	if s.importer, err = openImporter(s); err != nil {
 		return err
 	}
-	cfg.Images, cfg.Tags, cfg.Members, cfg.Metadefs, cfg.Caches, cfg.Disks = s.tracer.Images(s.records), s.registry, s.forDownloads(), s.registry, allCaches{s.registry, s.caching}, s.disks
+	cfg.Images, cfg.Tags, cfg.Members = s.tracer.Images(s.records), s.registry, s.forDownloads()
+	cfg.Metadefs, cfg.Caches, cfg.Disks = s.db.Metadefs, allCaches{s.db.Caches, s.caching}, s.disks
 	cfg.Downloader, cfg.Uploader = s.operations.Downloader, s.operations.Uploader
 	cfg.Locations, cfg.Deleter = s.operations.Locations, s.operations.Deleter
 	cfg.Stores, cfg.Quotas = s.imageStores, s.quotas
@@ -255,7 +258,7 @@ func (s *imageService) addServices(context.Context) error {
 		s.storeAuditor.services(s.Node, auditing.Config{
 			Registry: s.registry, Resolver: s.origin.Resolver, Reader: s.origin.Reader,
 			Stores: s.imageStores, Copier: s.operations.Copier, Hashing: s.hasher, HashLimit: s.hashLimit,
-			Cache: s.reads.client, Geometry: s.settings.Geometry, NodeID: s.id, Log: s.log,
+			Cache: s.reads.client, Geometry: s.settings.Geometry, NodeID: s.id, Log: s.log, Audits: s.db.Audits,
 		}),
 		prunerServices(s.cache, s.caching.WaitForPins),
 	)

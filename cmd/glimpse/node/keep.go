@@ -20,23 +20,23 @@ import (
 // openKeeping lets each change of a record apply the rules of stores. A trial has none, because its stores belong to the original.
 func (s *imageService) openKeeping(context.Context) error {
 	c := keeping.Config{
-		Registry: s.db, Stores: s.imageStores, Rules: storage.KeepRules(s.config), NodeID: s.id, Zone: s.config.Node.Zone,
+		Registry: s.db.Keeping, Stores: s.imageStores, Rules: storage.KeepRules(s.config), NodeID: s.id, Zone: s.config.Node.Zone,
 		//mutate:replace TestOnlyMembersRecordRulesAndWaitForZones s.config.Node.Role == "client" => false
 		Passive: s.config.Node.Role == "client", Log: s.log,
 	}
 	//mutate:false TestTrialFollowsNoRules
 	if s.config.Trial {
-		c.Registry, c.Passive = withoutRules{s.db}, true
+		c.Registry, c.Passive = withoutRules{s.db.Keeping}, true
 	}
 	if s.cluster != nil {
 		c.HasWorkers = func(ctx context.Context, store string) (bool, error) {
-			workers, err := s.db.StoreWorkers(ctx, store)
+			workers, err := s.db.Nodes.StoreWorkers(ctx, store)
 			//mutate:replace TestOnlyMembersRecordRulesAndWaitForZones > 0 => >= 0
 			return len(workers) > 0, err
 		}
 	}
 	s.keeping = keeping.New(c)
-	s.db.SetKeepRules(s.keeping)
+	s.db.Keeping.SetKeepRules(s.keeping)
 	s.inBackground(s.keeping.Run)
 	s.metrics.registerKeeping(s.keeping)
 	return nil

@@ -86,7 +86,7 @@ func TestRequestTakesOverTheSlowCopyOfARule(t *testing.T) {
 func TestTrialFollowsNoRules(t *testing.T) {
 	n := startNode(t, discardLog(), append(siteStore(t, "[{tag: golden}]"), "trial=true")...)
 	original := registry.RuleRecord{Node: "original", Store: "site", Rules: `{"rules": [{"tag": "golden"}]}`}
-	testkit.Must(t, n.db.RecordRules(t.Context(), []registry.RuleRecord{original}, nil))
+	testkit.Must(t, n.db.Keeping.RecordRules(t.Context(), []registry.RuleRecord{original}, nil))
 	if err := n.keeping.Refresh(t.Context()); err != nil || n.keeping.HasRules() {
 		t.Errorf("the trial has rules: %v", err)
 	}

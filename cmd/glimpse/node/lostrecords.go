@@ -53,7 +53,7 @@ func (n *Node) checkRecords(ctx context.Context, patience time.Duration) {
 	if reachable, _ := n.databaseState(); !reachable {
 		return
 	}
-	r, err := n.db.CheckRecords(ctx, w.trace)
+	r, err := n.db.Settings.CheckRecords(ctx, w.trace)
 	if err != nil {
 		return
 	}
@@ -64,7 +64,7 @@ func (n *Node) checkRecords(ctx context.Context, patience time.Duration) {
 	if wereGone := w.areGone.Swap(r.AreGone); r.AreGone && !wereGone {
 		n.log.ErrorContext(ctx, "the database has lost its records", "problem", diagnosis.LostRecords.Text())
 	}
-	_ = n.db.ShareRecords(ctx, r) // the next check tries again
+	_ = n.db.Settings.ShareRecords(ctx, r) // the next check tries again
 	w.trace, w.isSaved = r.Trace, w.isSaved && w.trace == r.Trace
 	if !w.isSaved && !n.isDataFolderSick() {
 		w.isSaved = storage.WriteTrace(n.config, w.trace) == nil

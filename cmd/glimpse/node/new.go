@@ -145,7 +145,7 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 			n.db.AddOwnIndexes(ctx, n.id)
 		}
 	})
-	n.cluster = newCluster(c, n.db)
+	n.cluster = newCluster(c, n.db.Nodes)
 	n.health.server = n.db
 	n.health.database, n.health.grace, n.health.disableFile = n.databaseState, c.Registry.OutageGrace, newDisableFile(c.API.DisableByFilePath)
 	return nil
@@ -154,7 +154,7 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 // openOperatorAPI opens the operator API and the sources of its reports: the periodic services and the status of the node.
 func (n *Node) openOperatorAPI(ctx context.Context) (err error) {
 	c := n.config
-	n.runner = periodic.New(periodic.Config{Leases: n.db, Node: cmp.Or(c.NodeName(), n.id), Log: n.log, Limits: serviceLimits(c), ClientBytes: n.clientBytes})
+	n.runner = periodic.New(periodic.Config{Leases: n.db.Services, Node: cmp.Or(c.NodeName(), n.id), Log: n.log, Limits: serviceLimits(c), ClientBytes: n.clientBytes})
 	n.health.deletionPause.runner.Store(n.runner)
 	n.metrics.registerServices(n.runner)
 	n.metrics.registerFeature(directDescs, n.directCounts)

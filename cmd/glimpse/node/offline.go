@@ -91,7 +91,7 @@ func (n *Node) prepareDatabase(ctx context.Context, db *sqlstore.DB) (s storage.
 	if err := db.Sync(ctx); err != nil {
 		return s, err
 	}
-	if s, err = storage.LoadClusterSettings(ctx, db); err == nil && n.saved != nil {
+	if s, err = storage.LoadClusterSettings(ctx, db.Settings); err == nil && n.saved != nil {
 		n.saved.SetDatabase(ctx, s.Secret)
 	}
 	return s, err
@@ -136,7 +136,7 @@ func (s *imageService) forDownloads() registry.Registry {
 // followDatabase keeps the saved records up to date, and completes a start without the database.
 func (s *imageService) followDatabase(context.Context) error {
 	if s.saved != nil {
-		source := offline.Source{Database: s.db.BulkReads(), Stores: s.storesOfZone, IsOwn: origin.IsWrittenFor, OnChange: s.records.Invalidate}
+		source := offline.Source{Database: s.db.Images.BulkReads(), Stores: s.storesOfZone, IsOwn: origin.IsWrittenFor, OnChange: s.records.Invalidate}
 		source.IsLive = func() bool { return s.cluster.heartbeat.IsLive() }
 		s.inBackground(func(ctx context.Context) { s.saved.Run(ctx, source) })
 	}
@@ -193,8 +193,8 @@ func (s *imageService) completeStart(ctx context.Context) error {
 	if !bytes.Equal(settings.Secret, s.settings.Secret) || settings.Geometry != s.settings.Geometry {
 		return errors.New("it is another database than before the outage; check registry.url, and start the node again")
 	}
-	if err := db.Join(ctx, s.id); err != nil {
+	if err := db.Owners.Join(ctx, s.id); err != nil {
 		return err
 	}
-	return s.caching.Enroll(ctx, db)
+	return s.caching.Enroll(ctx, db.Caches)
 }

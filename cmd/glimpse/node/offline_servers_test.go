@@ -138,7 +138,7 @@ func TestSiteStartsWithoutItsDatabase(t *testing.T) {
 	a.db.EndLoginPause()
 	testkit.WaitUntil(t, "the node works with the database", func() bool {
 		owner.expect(200, "GET", shared+"/file", "")
-		return a.db.CheckMember(t.Context()) == nil
+		return a.db.Owners.CheckMember(t.Context()) == nil
 	})
 	owner.expect(204, "DELETE", changed, "")
 	stop(a)

@@ -48,7 +48,7 @@ func (f *ownFiles) checkDrain(ctx context.Context) error {
 	if f == nil {
 		return nil
 	}
-	search := consistency.OnlyCopies{Registry: f.node.db, Stores: f.stores}
+	search := consistency.OnlyCopies{Registry: f.node.db.Inventory, Stores: f.stores}
 	for _, other := range f.node.cluster.members.Placement().Nodes() {
 		//mutate:true TestOnlyCopyPreventsDrainAndIsMissed
 		if other.ID != f.node.id && other.State != placement.Draining {
@@ -95,7 +95,7 @@ func (f *ownFiles) watch(ctx context.Context) {
 	next, changes := time.After(discoveryTimeout), (<-chan struct{})(nil)
 	for {
 		// Other parts report an outage of the database. The last result stays, and the next round tries again.
-		_ = n.db.SaveNodeName(ctx, n.id, n.config.NodeName())
+		_ = n.db.Nodes.SaveNodeName(ctx, n.id, n.config.NodeName())
 		select {
 		case <-ctx.Done():
 			return
@@ -113,7 +113,9 @@ func (f *ownFiles) findMissing(ctx context.Context) error {
 	n := f.node
 	//mutate:replace TestOnlyCopyPreventsDrainAndIsMissed n.cluster.Others() => []string{}
 	//mutate:replace TestOnlyCopyPreventsDrainAndIsMissed n.id => ""
-	search := consistency.OnlyCopies{Registry: n.db, Stores: f.stores, Running: append(n.cluster.Others(), n.id)}
+	search := consistency.OnlyCopies{
+		Registry: n.db.Inventory, Stores: f.stores, Running: append(n.cluster.Others(), n.id),
+	}
 	only, err := search.OnAbsentNodes(ctx)
 	//mutate:false TestOnlyCopyPreventsDrainAndIsMissed
 	if err != nil {

@@ -42,13 +42,13 @@ func (n *Node) joinOwners(ctx context.Context) error {
 	if n.config.Registry.Upstream != "" {
 		return nil // the database has no images
 	}
-	if err := n.db.Join(ctx, n.id); err != nil && n.offline == nil { // see completeStart
+	if err := n.db.Owners.Join(ctx, n.id); err != nil && n.offline == nil { // see completeStart
 		return err
 	}
 	n.onClose(func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 		defer cancel()
-		if err := n.db.Leave(ctx); err != nil {
+		if err := n.db.Owners.Leave(ctx); err != nil {
 			n.log.WarnContext(ctx, "could not tell the database that this node stops", "error", err)
 		}
 		return nil
@@ -59,7 +59,7 @@ func (n *Node) joinOwners(ctx context.Context) error {
 	n.inBackground(n.attend)
 	n.opsRoutes = append(n.opsRoutes, func(mux *http.ServeMux) {
 		handleCommand(mux, opsapi.QuestionsPath, func(context.Context, struct{}) (any, error) {
-			n.db.NoteQuestion()
+			n.db.Questions.NoteQuestion()
 			return struct{}{}, nil
 		})
 	})
@@ -69,7 +69,7 @@ func (n *Node) joinOwners(ctx context.Context) error {
 // attend keeps the node in the list. At the end of a pause, the node catches up with the deletions at once.
 func (n *Node) attend(ctx context.Context) {
 	for wasPaused := false; pause.For(ctx, registry.AttendInterval) == nil; {
-		result := n.db.Attend(ctx)
+		result := n.db.Owners.Attend(ctx)
 		n.notePause(ctx, result)
 		if runner := n.health.deletionPause.runner.Load(); wasPaused && result == nil && runner != nil {
 			runner.Retry("reaper")

@@ -111,7 +111,7 @@ func (p *problems) watchDamage(ctx context.Context) {
 func (n *Node) findDeleted(ctx context.Context) func(id string) bool {
 	if n.config.Registry.Upstream == "" {
 		return func(id string) bool {
-			_, err := n.db.Get(ctx, id)
+			_, err := n.db.Images.Get(ctx, id)
 			return image.KindOf(err) == image.NotFound
 		}
 	}
@@ -145,7 +145,7 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 	s.ReloadError, s.Secrets = load[string](&n.reloader.refusal), n.reloader.waitingSecrets()
 	s.Crashes, s.Certificates = n.dataFolder.starts.Crashes(), p.certificates.expiries()
 	//mutate:replace TestStatusNamesMistakesOfDirectDownloads n.direct.Problems() => nil
-	s.DirectDownloads, s.Undecryptable = n.direct.Problems(), n.db.UndecryptableImage()
+	s.DirectDownloads, s.Undecryptable = n.direct.Problems(), n.db.Deletions.UndecryptableImage()
 	s.AsideFor, s.Trends = n.aside.reason(), load[[]diagnosis.Problem](&p.trends)
 	for _, relay := range n.notifier.relays {
 		if relay.IsLate() {

@@ -39,7 +39,7 @@ func (n *Node) newAPIConfig(ctx context.Context, auth identity.Authenticator) (a
 	if err := n.openCompression(); err != nil {
 		return api.Config{}, err
 	}
-	n.notifier = newNotifier(c, n.notifier.targets, n.db, n.id, n.metrics, n.log)
+	n.notifier = newNotifier(c, n.notifier.targets, n.db.Events, n.id, n.metrics, n.log)
 	return api.Config{
 		Auth: n.tracer.Authenticator(auth), Policy: n.policy.Engine,
 		Options: c.API.Options, ClientLimits: c.Limits.ClientLimits, SendRate: &n.sendRate, CORS: c.CORS,

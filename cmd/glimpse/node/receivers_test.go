@@ -62,7 +62,7 @@ func TestTokenOfUserReachesOnlyConfiguredGlance(t *testing.T) {
 	u := n.user().with("X-Auth-Token", "token")
 	for address, want := range map[string]int{glance.URL: 202, other.url: 409} {
 		img := u.create("")
-		_, err := n.db.Update(t.Context(), path.Base(img), func(m *image.Image) error {
+		_, err := n.db.Images.Update(t.Context(), path.Base(img), func(m *image.Image) error {
 			m.Status, m.Properties = image.Uploading, map[string]string{"os_glance_stage_host": address}
 			return nil
 		})

@@ -128,7 +128,7 @@ func TestImageWithoutHashIsNotCompressed(t *testing.T) {
 	testkit.Must(t, n.runner.Pause(t.Context(), "hash-queue")) // it could add the hash before the download
 	at := image.LocationIn("main", image.Secret("file://"+writeTestFile(t, dir, id, disk)))
 	at.Status = "active"
-	_, err := n.db.Create(t.Context(), image.Image{
+	_, err := n.db.Images.Create(t.Context(), image.Image{
 		ID: id, Status: image.Active, Visibility: image.Public, DiskFormat: new("raw"), Size: new(int64(len(disk))),
 		Locations: []image.Location{at},
 	})

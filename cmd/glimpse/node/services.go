@@ -94,7 +94,7 @@ func purger(db *sqlstore.DB) periodic.Service {
 	return periodic.Service{
 		Name: "purger", Interval: purgeInterval, OncePerCluster: true,
 		Postpone: time.Minute, // the purger reads all images, and the database is busy while the nodes start
-		Pass:     func(ctx context.Context) (registry.Report, error) { return db.PurgeLeftovers(ctx, PurgeAge) },
+		Pass:     func(ctx context.Context) (registry.Report, error) { return db.Purger.PurgeLeftovers(ctx, PurgeAge) },
 	}
 }
 

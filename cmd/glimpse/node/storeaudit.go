@@ -116,7 +116,7 @@ func (s *storeAuditor) services(n *Node, a auditing.Config) []periodic.Service {
 	if c.Node.Role == "client" {
 		return nil
 	}
-	n.inBackground(func(ctx context.Context) { s.watchUnchecked(ctx, a.Registry) })
+	n.inBackground(func(ctx context.Context) { s.watchUnchecked(ctx, a.Audits) })
 	if c.Audit.StorePeriod == 0 {
 		return nil
 	}

@@ -73,7 +73,7 @@ func TestServicesDeleteOnlyDataWithoutAUse(t *testing.T) {
 	at := image.LocationIn("archive", image.Secret("file://"+oldFile))
 	at.Status = "active"
 	old := image.Image{ID: oldID, Status: image.Active, Visibility: image.Public, Locations: []image.Location{at}}
-	_, err := n.db.Create(t.Context(), old)
+	_, err := n.db.Images.Create(t.Context(), old)
 	testkit.Must(t, err)
 	u.expect(204, "DELETE", "/v2/images/"+oldID, "")
 	n.expectFile("in a read-only store", oldFile, true)

@@ -18,7 +18,7 @@ func (cl *clusterNode) isZoneRunning(zone string) bool {
 
 // hasNodes reports whether a node of the store's zone runs with the store. Earlier versions count: they audit and hash, too.
 func (n *Node) hasNodes(ctx context.Context, st *origin.Store) (bool, error) {
-	rows, err := n.db.LiveNodes(ctx)
+	rows, err := n.db.Nodes.LiveNodes(ctx)
 	return slices.ContainsFunc(rows, func(r registry.NodeRow) bool {
 		//mutate:replace TestStoreIsLeftToMembersOfItsZone r.Zone == st.Zone => true
 		//mutate:replace TestStoreIsLeftToMembersOfItsZone placement.Client.String() => "none"

@@ -16,10 +16,10 @@ func TestNodeNoticesZoneThatLeaves(t *testing.T) {
 	centre, east := c.start("centre", []string{"centre", "east", "west"}), c.start("east", []string{"east"})
 	c.start("west", []string{"west"})
 	id := path.Base(east.user().upload("", "data"))
-	m, err := centre.db.Get(t.Context(), id)
+	m, err := centre.db.Images.Get(t.Context(), id)
 	testkit.Must(t, err)
 	testkit.Must(t, c.openCommand(centre).Copier.Copy(t.Context(), m, "west", nil))
-	m, err = centre.db.Get(t.Context(), id)
+	m, err = centre.db.Images.Get(t.Context(), id)
 	testkit.Must(t, err)
 
 	source := centre.origin.Resolver
@@ -39,7 +39,7 @@ func TestNodeNoticesZoneThatLeaves(t *testing.T) {
 func TestUploadWaitsForNoNodeOfAnotherZone(t *testing.T) {
 	n := newFarCloud(t).start("centre", []string{"centre"})
 	absent := registry.NodeRow{ID: "absent", Zone: "east", Peer: "127.0.0.1:1", Epoch: 1, Lease: time.Second, TTL: time.Hour}
-	testkit.Must(t, n.db.SaveHeartbeat(t.Context(), absent))
+	testkit.Must(t, n.db.Nodes.SaveHeartbeat(t.Context(), absent))
 	if n.user().upload("", "data"); n.cluster.silentNodes.Load() > 0 {
 		t.Error("the upload has waited for the lease of the absent node")
 	}
@@ -54,7 +54,7 @@ func TestStoreIsLeftToMembersOfItsZone(t *testing.T) {
 		{ID: "member", Zone: "east", Stores: []string{"east"}},
 	} {
 		row.Epoch, row.TTL = 1, time.Hour
-		testkit.Must(t, n.db.SaveHeartbeat(t.Context(), row))
+		testkit.Must(t, n.db.Nodes.SaveHeartbeat(t.Context(), row))
 		if has, err := n.hasNodes(t.Context(), n.stores.Index().ByID("east")); err != nil || has != (row.ID == "member") {
 			t.Errorf("%s: %t, %v", row.ID, has, err)
 		}

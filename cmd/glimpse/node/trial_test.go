@@ -24,7 +24,7 @@ func TestStoresOfTrialKeepData(t *testing.T) {
 	n := startNode(t, discardLog(), "trial=true", "stores.main.type=file", "stores.main.path="+folder, "import.glance_urls=[http://127.0.0.1:1]")
 	at := image.LocationIn("main", image.Secret("file://"+file))
 	at.Status = "active"
-	_, err := n.db.Create(t.Context(), image.Image{ID: id, Status: image.Active, Visibility: image.Public, Locations: []image.Location{at}})
+	_, err := n.db.Images.Create(t.Context(), image.Image{ID: id, Status: image.Active, Visibility: image.Public, Locations: []image.Location{at}})
 	testkit.Must(t, err)
 
 	q, err := http.NewRequestWithContext(t.Context(), http.MethodDelete, "http://"+n.api.Addr().String()+"/v2/images/"+id, nil)

@@ -24,7 +24,7 @@ func TestEdgeNodeGetsItsProofFromOtherNodes(t *testing.T) {
 		id := path.Base(centre.user().with("X-Image-Meta-Store", store).upload("", "data"))
 		command := c.openCommand(centre)
 		copyToEdge := func() {
-			m, err := centre.db.Get(t.Context(), id)
+			m, err := centre.db.Images.Get(t.Context(), id)
 			testkit.Must(t, err)
 			testkit.Must(t, command.Copier.Copy(t.Context(), m, "edge", nil))
 		}
@@ -37,12 +37,12 @@ func TestEdgeNodeGetsItsProofFromOtherNodes(t *testing.T) {
 		file := filepath.Join(c.dir, store, id)
 		testkit.Must(t, os.Rename(file, file+".aside"))
 		var left image.Location
-		_, err := centre.db.Update(t.Context(), id, func(m *image.Image) error {
+		_, err := centre.db.Images.Update(t.Context(), id, func(m *image.Image) error {
 			left, m.Locations = m.Locations[1], m.Locations[:1]
 			return nil
 		})
 		testkit.Must(t, err)
-		_, err = centre.db.MarkForDeletion(t.Context(), id, left)
+		_, err = centre.db.Uploads.MarkForDeletion(t.Context(), id, left)
 		testkit.Must(t, err)
 		_, err = edge.reaper.RunOnce(t.Context())
 		testkit.Must(t, err)
@@ -64,16 +64,16 @@ func TestDoctorExplainsDeletionsThatWait(t *testing.T) {
 	n := c.start("main", []string{"main", "alias", "old"},
 		"stores.alias.zone=main", "stores.old.zone=main", "stores.old.read_only=true")
 	id := path.Base(n.user().upload("", "data"))
-	_, err := n.db.Update(t.Context(), id, func(m *image.Image) error {
+	_, err := n.db.Images.Update(t.Context(), id, func(m *image.Image) error {
 		m.Locations = []image.Location{image.LocationIn("gone", image.Secret("file:///gone/"+id))}
 		return nil
 	})
 	testkit.Must(t, err)
 	for _, store := range []string{"main", "old"} {
-		_, err := n.db.ReleaseObject(t.Context(), id, store, n.id, image.Secret("file://"+filepath.Join(c.dir, store, id)))
+		_, err := n.db.Deletions.ReleaseObject(t.Context(), id, store, n.id, image.Secret("file://"+filepath.Join(c.dir, store, id)))
 		testkit.Must(t, err)
 	}
-	_, err = n.db.ReleaseObject(t.Context(), id, "gone", registry.UnknownNode, "file:///gone/lost")
+	_, err = n.db.Deletions.ReleaseObject(t.Context(), id, "gone", registry.UnknownNode, "file:///gone/lost")
 	testkit.Must(t, err)
 	command := c.openCommand(n)
 	testkit.Eventually(t, func() (bool, string) {

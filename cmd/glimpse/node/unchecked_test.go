@@ -14,13 +14,13 @@ import (
 
 // addFilesOfGlance stores a record with the checksum of data, and the copies in the folder of a store.
 func (r *testNode) addFilesOfGlance(store, dir, data string, copies ...string) (id string) {
-	id = origintest.Queue(r.t, r.db, nil).ID
+	id = origintest.Queue(r.t, r.db.Images, nil).ID
 	var locations []image.Location
 	for i, stored := range copies {
 		url := image.Secret("file://" + writeTestFile(r.t, dir, fmt.Sprint(id, ".", i), stored))
 		locations = append(locations, image.Location{URL: url, Metadata: map[string]string{"store": store}, Status: "active"})
 	}
-	_, err := r.db.Update(r.t.Context(), id, func(m *image.Image) error {
+	_, err := r.db.Images.Update(r.t.Context(), id, func(m *image.Image) error {
 		m.Status, m.Size, m.Locations = image.Active, new(int64(len(data))), locations
 		m.Checksum = new(fmt.Sprintf("%x", md5.Sum([]byte(data))))
 		return nil
@@ -47,7 +47,7 @@ func TestStatusCountsUncheckedImages(t *testing.T) {
 	})
 	n.waitFor("ops/status.json", 200, "compared with their hash yet: 1")
 	testkit.Must(t, n.runner.RunNow(t.Context(), "store-auditor"))
-	if left, err := n.db.CountUnchecked(t.Context()); left != 0 || err != nil {
+	if left, err := n.db.Audits.CountUnchecked(t.Context()); left != 0 || err != nil {
 		t.Errorf("%d images are left: %v", left, err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 func (s *imageService) watchUndecryptable(context.Context) error {
 	s.inBackground(func(ctx context.Context) {
 		for pause.For(ctx, watchInterval) == nil {
-			if s.db.RecheckUndecryptable(ctx) {
+			if s.db.Deletions.RecheckUndecryptable(ctx) {
 				s.reaper.EndPauses()
 			}
 		}

@@ -117,7 +117,7 @@ func (u *upstreamCache) openAPI(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cfg.Upstream, cfg.Disks, cfg.Members = u.service, u.service.Disks, u.db // no image has members
+	cfg.Upstream, cfg.Disks, cfg.Members = u.service, u.service.Disks, u.db.Images // no image has members
 	cfg.HostGuard = apiHostGuard(c)
 	u.proxy, err = api.New(cfg)
 	return err

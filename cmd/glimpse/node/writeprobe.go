@@ -43,5 +43,5 @@ func (n *Node) probeWrite(ctx context.Context) error {
 	if readOnly, _ := n.db.ReadOnly(); readOnly || !reachable {
 		return nil
 	}
-	return n.db.ProbeWrite(ctx, n.id)
+	return n.db.Nodes.ProbeWrite(ctx, n.id)
 }

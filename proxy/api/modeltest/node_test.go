@@ -72,8 +72,8 @@ type node struct {
 
 	// These fields survive a crash.
 	dir        string
-	registry   registry.Registry // without faults
-	store      backends.Store    // without faults
+	registry   sqltest.Joined // without faults
+	store      backends.Store // without faults
 	filesystem *memfs.FS
 	disk       *faultfs.FS
 
@@ -115,7 +115,7 @@ func (n *node) imageFolder() string  { return filepath.Join(n.dir, "images") }
 func (n *node) openRegistry() {
 	db, err := sqlstore.Open(context.Background(), sqlstore.Config{URL: "sqlite:" + n.databasePath(), UploadLease: uploadLease, MaxOpenConns: 4})
 	testkit.Must(n.t, err)
-	n.registry = db
+	n.registry = sqltest.JoinParts(db)
 }
 
 // start builds a node in the same way as cmd/glimpse/node.

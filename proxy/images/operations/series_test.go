@@ -39,7 +39,7 @@ func newSeriesBench(t *testing.T, images, rows int, change func(*settings)) *ser
 		}
 	}})
 	b.bench = newBench(t, func(s *settings) {
-		s.Registry.(*faulty).Registry = b.db.DB
+		s.Registry.(*faulty).Registry = b.db.DB.Registry
 		if change != nil {
 			change(s)
 		}
@@ -56,7 +56,7 @@ func newSeriesBench(t *testing.T, images, rows int, change func(*settings)) *ser
 		" SELECT ?, 'mem://m/old' || i, '2026-01-01 00:00:00', 1, 'deleted', '{}' FROM n", rows, filler.ID)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { b.Deleter.RunDeletionSeries(ctx, b.db.DB) })
+	running.Go(func() { b.Deleter.RunDeletionSeries(ctx, b.db.Keeping) })
 	b.stop = func() { cancel(); running.Wait() }
 	t.Cleanup(b.stop)
 	synctest.Wait()

@@ -30,7 +30,7 @@ var geometry = chunk.Geometry{ChunkSize: 64, ChunksPerExtent: 2}
 type bench struct {
 	*Parts
 	t     *testing.T
-	reg   registry.Registry
+	reg   *sqltest.Store
 	store *mem.Store
 }
 

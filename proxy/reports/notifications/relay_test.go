@@ -32,7 +32,7 @@ func openEvents(t *testing.T) registry.Events {
 	db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: "sqlite:" + path, EventTargets: []string{"test"}})
 	testkit.Must(t, err)
 	t.Cleanup(func() { testkit.Must(t, db.Close()) })
-	return db
+	return db.Events
 }
 
 // memoryTarget keeps the ids of events. While err is set, it accepts one event of each batch.

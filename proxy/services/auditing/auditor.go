@@ -44,7 +44,6 @@ const (
 type Registry interface {
 	Get(ctx context.Context, id string) (image.Image, error)
 	registry.Manifests
-	registry.LocationAudits
 }
 
 // Cache is the cache of all nodes.
@@ -56,6 +55,7 @@ type Cache interface {
 // Config configures an Auditor.
 type Config struct {
 	Registry  Registry
+	Audits    registry.LocationAudits
 	Resolver  *origin.Resolver
 	Reader    *origin.Reader
 	Stores    *origin.Stores
@@ -143,7 +143,7 @@ func (p *pass) auditRegularly(ctx context.Context) error {
 
 // CountDamaged updates Damaged. So a node notices between its runs that another node has found restored data.
 func (a *Auditor) CountDamaged(ctx context.Context) error {
-	all, err := a.config.Registry.DamagedLocations(ctx, damagedMax)
+	all, err := a.config.Audits.DamagedLocations(ctx, damagedMax)
 	if err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (a *Auditor) CountDamaged(ctx context.Context) error {
 		if count++; count > enoughDamaged {
 			continue
 		}
-		hosts, err := a.config.Registry.HoldingHosts(ctx, d.ImageID)
+		hosts, err := a.config.Audits.HoldingHosts(ctx, d.ImageID)
 		if err != nil {
 			return err
 		}
@@ -178,7 +178,7 @@ func (a *Auditor) isUsers(ctx context.Context, d registry.LocationAudit) bool {
 func (p *pass) auditDue(ctx context.Context, end time.Time) error {
 	var after registry.LocationAudit
 	for {
-		due, err := p.config.Registry.DueAudits(ctx, p.config.NodeID, p.config.Period, after, dueBatch)
+		due, err := p.config.Audits.DueAudits(ctx, p.config.NodeID, p.config.Period, after, dueBatch)
 		if err != nil || len(due) == 0 {
 			return err
 		}
@@ -194,7 +194,7 @@ func (p *pass) auditDue(ctx context.Context, end time.Time) error {
 // recheckDamaged audits the damaged locations whose object has changed, because an operator may
 // have restored it. It audits the others once a day, because a correct copy may have appeared.
 func (p *pass) recheckDamaged(ctx context.Context) error {
-	all, err := p.config.Registry.DamagedLocations(ctx, damagedMax)
+	all, err := p.config.Audits.DamagedLocations(ctx, damagedMax)
 	for _, d := range all {
 		if err == nil {
 			err = p.auditListed(ctx, d, func(m image.Image, l image.Location) bool {
@@ -316,13 +316,13 @@ type outcome struct {
 // auditClaimed audits a location unless another node does. The error says that the run can't continue.
 func (p *pass) auditClaimed(ctx context.Context, d registry.LocationAudit, m image.Image, l image.Location) (outcome, error) {
 	token := strings.ToLower(rand.Text())
-	if ok, err := p.config.Registry.ClaimAudit(ctx, d, token, p.config.ClaimTime); err != nil || !ok {
+	if ok, err := p.config.Audits.ClaimAudit(ctx, d, token, p.config.ClaimTime); err != nil || !ok {
 		return outcome{result: skipped}, err
 	}
 	work, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stop := pause.Every(work, p.config.ClaimTime/3, func(ctx context.Context) {
-		if ok, err := p.config.Registry.ClaimAudit(ctx, d, token, p.config.ClaimTime); err == nil && !ok {
+		if ok, err := p.config.Audits.ClaimAudit(ctx, d, token, p.config.ClaimTime); err == nil && !ok {
 			cancel(errClaimLost)
 		}
 		_ = p.CountDamaged(ctx) // others find damage too; the end of the run reports an error
@@ -349,22 +349,22 @@ func (p *pass) auditClaimed(ctx context.Context, d registry.LocationAudit, m ima
 	defer end()
 	switch {
 	case ctx.Err() != nil: // the location is due again at once
-		_, err := p.config.Registry.ClaimAudit(after, d, token, 0)
+		_, err := p.config.Audits.ClaimAudit(after, d, token, 0)
 		return o, errors.Join(context.Cause(ctx), err)
 	case lost, o.result == Unreadable && p.isDeleted(after, d):
 		return outcome{result: skipped}, nil
 	case o.result == skipped && o.err != nil: // another node may have the file in its folder
-		_, err := p.config.Registry.ClaimAudit(after, d, token, 0)
+		_, err := p.config.Audits.ClaimAudit(after, d, token, 0)
 		return o, err
 	case o.result == Unreadable:
 		wait := retryTime << d.Failures
 		d.Failures = min(d.Failures+1, maxDoublings)
-		return o, p.config.Registry.PostponeAudit(after, d, token, wait)
+		return o, p.config.Audits.PostponeAudit(after, d, token, wait)
 	case o.err != nil:
-		_, err := p.config.Registry.ClaimAudit(after, d, token, retryTime)
+		_, err := p.config.Audits.ClaimAudit(after, d, token, retryTime)
 		return o, err
 	}
-	return o, p.config.Registry.FinishAudit(after, d.LocationID, token, o.result == Damaged)
+	return o, p.config.Audits.FinishAudit(after, d.LocationID, token, o.result == Damaged)
 }
 
 var errClaimLost = errors.New("the location is deleted, or another node audits it")

@@ -397,7 +397,7 @@ func TestWrongCopiesAreNotUsed(t *testing.T) {
 
 // dying is a registry to which a killed node has no access.
 type dying struct {
-	registry.Registry
+	database
 	dead atomic.Bool
 }
 
@@ -407,35 +407,35 @@ func (d *dying) ClaimAudit(ctx context.Context, a registry.LocationAudit, token 
 	if d.dead.Load() {
 		return false, errDead
 	}
-	return d.Registry.ClaimAudit(ctx, a, token, hold)
+	return d.database.ClaimAudit(ctx, a, token, hold)
 }
 
 func (d *dying) ReplaceLocation(ctx context.Context, up registry.Upload, old image.Location, a registry.Activation) (image.Image, error) {
 	if d.dead.Load() {
 		return image.Image{}, errDead
 	}
-	return d.Registry.ReplaceLocation(ctx, up, old, a)
+	return d.database.ReplaceLocation(ctx, up, old, a)
 }
 
 func (d *dying) AbortUpload(ctx context.Context, token string, clean bool) error {
 	if d.dead.Load() {
 		return errDead
 	}
-	return d.Registry.AbortUpload(ctx, token, clean)
+	return d.database.AbortUpload(ctx, token, clean)
 }
 
 func (d *dying) RenewUpload(ctx context.Context, token string) error {
 	if d.dead.Load() {
 		return errDead
 	}
-	return d.Registry.RenewUpload(ctx, token)
+	return d.database.RenewUpload(ctx, token)
 }
 
 func (d *dying) ReplacePin(ctx context.Context, p registry.Pin) error {
 	if d.dead.Load() {
 		return errDead
 	}
-	return d.Registry.ReplacePin(ctx, p)
+	return d.database.ReplacePin(ctx, p)
 }
 
 // killing is a store that kills the node at a write or at a commit.
@@ -478,7 +478,7 @@ func TestKilledRepairLeavesNoObject(t *testing.T) {
 				reg := &dying{}
 				store := &killing{reg: reg, atCommit: atCommit}
 				n1 := newBench(t, func(c *settings) {
-					reg.Registry, c.Registry = c.Registry, reg
+					reg.database, c.Registry = c.Registry, reg
 					store.Store, c.Stores[0].Backend = c.Stores[0].Backend, store
 				})
 				m := n1.add(data)
@@ -493,7 +493,7 @@ func TestKilledRepairLeavesNoObject(t *testing.T) {
 
 				time.Sleep(time.Hour) // the claim and the lease of the upload end
 				n2 := newBench(t, func(c *settings) {
-					c.Registry = reg.Registry
+					c.Registry = reg.database
 					c.Stores[0].Backend, c.Stores[1].Backend = n1.main, n1.second
 				})
 				n2.main = n1.main

@@ -50,7 +50,7 @@ func (body) Close() error { return nil }
 type bench struct {
 	*Auditor
 	t            *testing.T
-	reg          registry.Registry
+	reg          database
 	main, second *mem.Store
 	source       *origin.Parts
 	operations   *operations.Set
@@ -58,10 +58,16 @@ type bench struct {
 	log          bytes.Buffer
 }
 
+// database has the parts that the services of a bench use.
+type database interface {
+	registry.Registry
+	registry.LocationAudits
+}
+
 // settings are the parts of a bench that a test can replace.
 type settings struct {
 	Config
-	registry.Registry
+	Registry  database
 	Stores    []origin.Store
 	Clustered bool
 	Near      func(zone string) bool
@@ -98,7 +104,7 @@ func newBench(t *testing.T, change func(*settings)) *bench {
 	})
 	testkit.Must(t, err)
 	c.Resolver, c.Reader = b.source.Resolver, b.source.Reader
-	c.Config.Registry, c.Copier = b.reg, b.operations.Copier
+	c.Config.Registry, c.Audits, c.Copier = b.reg, b.reg, b.operations.Copier
 	b.Auditor = New(c.Config)
 	t.Cleanup(func() {
 		testkit.Must(t, errors.Join(c.Hashing.Close(context.Background()), b.source.Close(context.Background())))

@@ -110,20 +110,20 @@ func (r *reports) take(n int) (list []reported) {
 // auditReported makes the reported locations due, and audits those that this node reaches. After an error, the regular
 // audit finds the damage.
 func (p *pass) auditReported(ctx context.Context, r reported) error {
-	reg := p.config.Registry
-	if err := reg.ScheduleAudits(ctx, p.config.Period); err != nil { // the image can be newer than the run
+	audits := p.config.Audits
+	if err := audits.ScheduleAudits(ctx, p.config.Period); err != nil { // the image can be newer than the run
 		return err
 	}
-	if err := reg.RequestAudits(ctx, r.imageID, r.locationID); err != nil {
+	if err := audits.RequestAudits(ctx, r.imageID, r.locationID); err != nil {
 		return err
 	}
-	m, err := reg.Get(ctx, r.imageID)
+	m, err := p.config.Registry.Get(ctx, r.imageID)
 	if image.KindOf(err) == image.NotFound {
 		return nil
 	}
 	for _, l := range m.Locations {
 		// Requested audits are the first due ones, in the order of their locations.
-		due, err := reg.DueAudits(ctx, p.config.NodeID, p.config.Period, registry.LocationAudit{LocationID: l.ID - 1}, 1)
+		due, err := audits.DueAudits(ctx, p.config.NodeID, p.config.Period, registry.LocationAudit{LocationID: l.ID - 1}, 1)
 		if err == nil && len(due) == 1 && due[0].LocationID == l.ID && (r.locationID == 0 || r.locationID == l.ID) {
 			err = p.auditListed(ctx, due[0], nil)
 		}

@@ -23,7 +23,7 @@ const (
 // RunOnce audits the locations that are due, and those that are reported meanwhile. Its report counts them: those with
 // correct data now, and the others.
 func (a *Auditor) RunOnce(ctx context.Context) (total registry.Report, err error) {
-	if err := a.config.Registry.ScheduleAudits(ctx, a.config.Period); err != nil {
+	if err := a.config.Audits.ScheduleAudits(ctx, a.config.Period); err != nil {
 		return total, err
 	}
 	type ending struct {

@@ -20,7 +20,7 @@ func (a *Auditor) HashUnchecked() {
 
 // auditUnchecked leaves out the images that downloads hash now, because the store would send their data twice.
 func (p *pass) auditUnchecked(ctx context.Context, end time.Time) error {
-	all, err := p.config.Registry.UncheckedLocations(ctx, uncheckedMax)
+	all, err := p.config.Audits.UncheckedLocations(ctx, uncheckedMax)
 	p.isFirstHash = true
 	defer func() { p.isFirstHash = false }()
 	for _, d := range all {

@@ -64,19 +64,22 @@ func (p peers) Report(ctx context.Context, node string, question []byte) ([]byte
 
 type testCluster struct {
 	t        *testing.T
-	registry registry.Registry
+	registry registry.ImageCaches
+	images   registry.Images
 	nodes    map[string]func(context.Context, []byte) ([]byte, error)
 }
 
 func newTestCluster(t *testing.T) *testCluster {
-	return &testCluster{t, sqltest.New(t, time.Minute), map[string]func(context.Context, []byte) ([]byte, error){}}
+	db := sqltest.New(t, time.Minute)
+	return &testCluster{t, db, db, map[string]func(context.Context, []byte) ([]byte, error){}}
 }
 
 func (c *testCluster) add(id string) (*Service, *fakeCache) {
 	c.t.Helper()
 	cache := &fakeCache{objects: map[chunk.Object][]int{}}
 	s := New(Config{
-		Registry: c.registry, Cache: cache, Geometry: chunk.Geometry{ChunkSize: 10, ChunksPerExtent: 2}, NodeID: id, NodeName: "name of " + id,
+		Registry: c.registry, Images: c.images,
+		Cache: cache, Geometry: chunk.Geometry{ChunkSize: 10, ChunksPerExtent: 2}, NodeID: id, NodeName: "name of " + id,
 		Peers: peers{c.nodes, id}, API: func() string { return id + ":9292" },
 	})
 	testkit.Must(c.t, s.Start(c.t.Context()))
@@ -86,7 +89,7 @@ func (c *testCluster) add(id string) (*Service, *fakeCache) {
 
 func (c *testCluster) newImage() string {
 	c.t.Helper()
-	m, err := c.registry.Create(c.t.Context(), image.Image{ID: uuid.New().String(), Status: image.Queued, Visibility: image.Private})
+	m, err := c.images.Create(c.t.Context(), image.Image{ID: uuid.New().String(), Status: image.Queued, Visibility: image.Private})
 	testkit.Must(c.t, err)
 	return m.ID
 }
@@ -177,7 +180,7 @@ func TestDataOfDeletedImagesIsRemoved(t *testing.T) {
 	if len(cache.objects) != 1 {
 		t.Errorf("cached: %v", cache.objects)
 	}
-	_, err = c.registry.Update(t.Context(), id, func(m *image.Image) error { m.Status = image.Deleted; return nil })
+	_, err = c.images.Update(t.Context(), id, func(m *image.Image) error { m.Status = image.Deleted; return nil })
 	testkit.Must(t, err)
 	n2.reports.lastPurge = time.Time{}
 	if r, err := n2.report(t.Context()); err != nil || r.Done != 1 || len(cache.objects) > 0 {
@@ -219,7 +222,7 @@ func TestQueuedImageIsListedAfterManyOthers(t *testing.T) {
 // A transaction for each image takes long with a Galera cluster.
 func TestPruningTakesOneTransaction(t *testing.T) {
 	c := newTestCluster(t)
-	db := &transactions{Registry: c.registry}
+	db := &transactions{ImageCaches: c.registry}
 	c.registry = db
 	s, cache := c.add("1")
 	for _, name := range []string{"k", "l", "m"} {
@@ -234,7 +237,7 @@ func TestPruningTakesOneTransaction(t *testing.T) {
 
 func TestPruningRemovesMoreImagesThanOneTransactionTakes(t *testing.T) {
 	c := newTestCluster(t)
-	db := &transactions{Registry: c.registry}
+	db := &transactions{ImageCaches: c.registry}
 	c.registry = db
 	s, cache := c.add("1")
 	const count = removalBatch + 1
@@ -262,18 +265,18 @@ func TestNodeIsKnownBeforeItsFirstPeriodicReport(t *testing.T) {
 
 // transactions counts the transactions with removals.
 type transactions struct {
-	registry.Registry
+	registry.ImageCaches
 	removals int
 }
 
 func (r *transactions) RemoveCachedImages(ctx context.Context, imageIDs ...string) error {
 	r.removals++
-	return r.Registry.RemoveCachedImages(ctx, imageIDs...)
+	return r.ImageCaches.RemoveCachedImages(ctx, imageIDs...)
 }
 
 // outage is a database that sometimes refuses the reports.
 type outage struct {
-	registry.Registry
+	registry.ImageCaches
 	refuse   bool
 	removals int64 // in the last report
 }
@@ -289,7 +292,7 @@ func (r *outage) ReportCachingNode(_ context.Context, n registry.CachingNode) er
 // Queued images wait until all nodes have reported the removals.
 func TestRemovalIsReportedAfterOutage(t *testing.T) {
 	c := newTestCluster(t)
-	db := &outage{Registry: c.registry}
+	db := &outage{ImageCaches: c.registry}
 	c.registry = db
 	s, _ := c.add("1")
 	run := func() error { _, err := s.report(t.Context()); return err }
@@ -308,7 +311,7 @@ func TestRemovalIsReportedAfterOutage(t *testing.T) {
 
 func TestNodeReportsWhileDiskIsFull(t *testing.T) {
 	c := newTestCluster(t)
-	db := &outage{Registry: c.registry, removals: -1}
+	db := &outage{ImageCaches: c.registry, removals: -1}
 	c.registry = db
 	s, _ := c.add("1")
 	s.cfg.StatisticsFile = filepath.Join(t.TempDir(), "missing", "file")
@@ -394,7 +397,7 @@ func TestListOfLaterVersionIsRead(t *testing.T) {
 }
 
 // imagesWithAnyData saves the creation of many records.
-type imagesWithAnyData struct{ registry.Registry }
+type imagesWithAnyData struct{ registry.ImageCaches }
 
 func (imagesWithAnyData) ImagesWithData(_ context.Context, refs map[string][]string) (map[string][]string, error) {
 	return refs, nil

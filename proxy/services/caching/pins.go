@@ -131,7 +131,7 @@ func (s *Service) extentSize(o chunk.Object, extent int) int64 {
 // findPinned finds the data of an image. If its store does not answer, the cached data is more
 // important than ever, so findPinned returns what this node knows about it.
 func (s *Service) findPinned(ctx context.Context, imageID string) (pinnedObject, bool) {
-	if m, err := s.cfg.Registry.Get(ctx, imageID); err == nil {
+	if m, err := s.cfg.Images.Get(ctx, imageID); err == nil {
 		if d, err := s.cfg.Downloader.Data(ctx, m); err == nil {
 			return pinnedObject{d.Object(), time.Now()}, true
 		}

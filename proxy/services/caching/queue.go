@@ -89,7 +89,7 @@ func (s *Service) claimJobs(ctx context.Context) (jobs []registry.Job, _ error) 
 			return jobs, err
 		}
 		jobs = append(jobs, j)
-		m, err := s.cfg.Registry.Get(ctx, j.ImageID) // readImage handles the error
+		m, err := s.cfg.Images.Get(ctx, j.ImageID) // readImage handles the error
 		if err != nil || m.Size == nil || j.Tries > 0 {
 			break
 		}
@@ -158,7 +158,7 @@ func (s *Service) readImage(ctx context.Context, j registry.Job) error {
 		delete(s.reading, read)
 		s.mu.Unlock()
 	}()
-	m, err := s.cfg.Registry.Get(ctx, j.ImageID)
+	m, err := s.cfg.Images.Get(ctx, j.ImageID)
 	if err != nil {
 		return err
 	}

@@ -132,10 +132,10 @@ func TestImageLeavesQueueWhenNodesWithoutClusterListIt(t *testing.T) {
 }
 
 // lostAnswers is a database that saves lists, and then returns an error.
-type lostAnswers struct{ Registry }
+type lostAnswers struct{ registry.ImageCaches }
 
 func (r lostAnswers) SaveCacheList(ctx context.Context, node string, changed []registry.CachedObject) error {
-	return errors.Join(r.Registry.SaveCacheList(ctx, node, changed), errors.New("no answer"))
+	return errors.Join(r.ImageCaches.SaveCacheList(ctx, node, changed), errors.New("no answer"))
 }
 
 func TestSavedListIsCorrectAfterOutage(t *testing.T) {

@@ -34,15 +34,10 @@ type Cache interface {
 	RetainLimit() int64
 }
 
-// Registry contains the image records, and coordinates the caches of all nodes.
-type Registry interface {
-	registry.Images
-	registry.ImageCaches
-}
-
 // Config configures a Service.
 type Config struct {
-	Registry   Registry
+	Registry   registry.ImageCaches // coordinates the caches of all nodes
+	Images     registry.Images
 	Downloader *operations.Downloader
 	Cache      Cache
 	Geometry   chunk.Geometry

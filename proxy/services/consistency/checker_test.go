@@ -44,7 +44,8 @@ func newHarness(t *testing.T) *harness {
 	stores, err := origin.NewStores([]origin.Store{{ID: "main", Schemes: []string{"mem"}, Backend: store}}, "main", false)
 	testkit.Must(t, err)
 	return &harness{t, db, store, Checker{
-		Registry: db, Stores: stores, NodeID: "n1", IsElsewhere: func(context.Context, image.Location) (bool, error) { return false, nil },
+		Registry: sqltest.JoinParts(db),
+		Stores:   stores, NodeID: "n1", IsElsewhere: func(context.Context, image.Location) (bool, error) { return false, nil },
 		CountUnusedCached: func(context.Context, time.Duration) (int, error) { return 0, nil },
 		CheckName:         func(context.Context, string, string) (NameProblem, error) { return NameProblem{}, nil },
 	}}
@@ -54,22 +55,22 @@ func newHarness(t *testing.T) *harness {
 func (h *harness) upload(suffix string) (id string, at backends.Locator, complete func()) {
 	h.t.Helper()
 	disk := "raw"
-	m, err := h.db.Create(h.t.Context(), image.Image{ID: uuid.New().String(), Status: image.Queued, Visibility: image.Private, DiskFormat: &disk, ContainerFormat: &disk})
+	m, err := h.db.Images.Create(h.t.Context(), image.Image{ID: uuid.New().String(), Status: image.Queued, Visibility: image.Private, DiskFormat: &disk, ContainerFormat: &disk})
 	testkit.Must(h.t, err)
-	up, err := h.db.BeginUpload(h.t.Context(), m.ID, "main", "n1")
+	up, err := h.db.Uploads.BeginUpload(h.t.Context(), m.ID, "main", "n1")
 	testkit.Must(h.t, err)
 	at = backendtest.PutObject(h.t, h.store, m.ID+suffix, []byte("x"), 1)
-	testkit.Must(h.t, h.db.SaveLocator(h.t.Context(), up.Token, image.Secret(at.Reveal())))
+	testkit.Must(h.t, h.db.Uploads.SaveLocator(h.t.Context(), up.Token, image.Secret(at.Reveal())))
 	return m.ID, at, func() {
 		h.t.Helper()
-		_, err := h.db.CompleteUpload(h.t.Context(), up.Token, registry.Activation{Size: 1, HashAlgo: "sha512", HashValue: "h", URL: image.Secret(at.Reveal()), Metadata: map[string]string{"store": "main"}, Key: m.ID})
+		_, err := h.db.Uploads.CompleteUpload(h.t.Context(), up.Token, registry.Activation{Size: 1, HashAlgo: "sha512", HashValue: "h", URL: image.Secret(at.Reveal()), Metadata: map[string]string{"store": "main"}, Key: m.ID})
 		testkit.Must(h.t, err)
 	}
 }
 
 func (h *harness) update(id string, fn func(*image.Image)) {
 	h.t.Helper()
-	_, err := h.db.Update(h.t.Context(), id, func(m *image.Image) error { fn(m); return nil })
+	_, err := h.db.Images.Update(h.t.Context(), id, func(m *image.Image) error { fn(m); return nil })
 	testkit.Must(h.t, err)
 }
 
@@ -104,9 +105,9 @@ func TestCheckReportsUnusedObjectsOfImages(t *testing.T) {
 	id, unused, complete := h.upload("-" + token)
 	complete()
 	h.update(id, deleted)
-	ups, err := h.db.ObjectOwners(t.Context(), []string{id})
+	ups, err := h.db.Inventory.ObjectOwners(t.Context(), []string{id})
 	testkit.Must(t, err)
-	testkit.Must(t, h.db.AbortUpload(t.Context(), ups.Uploads[0].Token, true))
+	testkit.Must(t, h.db.Uploads.AbortUpload(t.Context(), ups.Uploads[0].Token, true))
 	problem := "no image uses an object, main, " + id
 	// Another image uses the object of a deleted one.
 	id, at, complete = h.upload("")
@@ -117,9 +118,9 @@ func TestCheckReportsUnusedObjectsOfImages(t *testing.T) {
 		m.Locations = append(m.Locations, image.Location{URL: image.Secret(at.Reveal()), Status: "active"})
 	})
 	h.update(id, deleted)
-	ups, err = h.db.ObjectOwners(t.Context(), []string{id})
+	ups, err = h.db.Inventory.ObjectOwners(t.Context(), []string{id})
 	testkit.Must(t, err)
-	testkit.Must(t, h.db.AbortUpload(t.Context(), ups.Uploads[0].Token, true))
+	testkit.Must(t, h.db.Uploads.AbortUpload(t.Context(), ups.Uploads[0].Token, true))
 
 	// Other services use the store.
 	ofGlance, other := uuid.New().String(), uuid.New().String()
@@ -141,7 +142,7 @@ func TestCheckReportsUnusedObjectsOfImages(t *testing.T) {
 			t.Errorf("%+v", r)
 		}
 	}
-	reaper := registry.Reaper{Uploads: h.db, Deleter: h, Log: slog.New(slog.DiscardHandler)}
+	reaper := registry.Reaper{Uploads: h.db.Registry, Deleter: h, Log: slog.New(slog.DiscardHandler)}
 	_, err = reaper.RunOnce(t.Context())
 	testkit.Must(t, err)
 	if exists(unused) {
@@ -164,9 +165,9 @@ func TestUncertainObjectsAreNotDeleted(t *testing.T) {
 	h.DeleteUnused = true
 	abort := func(id string) {
 		t.Helper()
-		ups, err := h.db.ObjectOwners(t.Context(), []string{id})
+		ups, err := h.db.Inventory.ObjectOwners(t.Context(), []string{id})
 		testkit.Must(t, err)
-		testkit.Must(t, h.db.AbortUpload(t.Context(), ups.Uploads[0].Token, true))
+		testkit.Must(t, h.db.Uploads.AbortUpload(t.Context(), ups.Uploads[0].Token, true))
 	}
 	// After a failed upload to Glimpse, a Glance receives the data. It uses the id as the key.
 	uploading, inGlance, _ := h.upload("")
@@ -186,7 +187,7 @@ func TestUncertainObjectsAreNotDeleted(t *testing.T) {
 	if _, found := h.check(); !slices.Equal(found, want) {
 		t.Errorf("%q", found)
 	}
-	reaper := registry.Reaper{Uploads: h.db, Deleter: h, Log: slog.New(slog.DiscardHandler)}
+	reaper := registry.Reaper{Uploads: h.db.Registry, Deleter: h, Log: slog.New(slog.DiscardHandler)}
 	_, err := reaper.RunOnce(t.Context())
 	testkit.Must(t, err)
 	for what, at := range map[string]backends.Locator{"an upload to Glance": inGlance, "the first object of another cluster": inCluster, "a further object of another cluster": second} {
@@ -241,18 +242,18 @@ func TestCheckReportsKnownDamageOnce(t *testing.T) {
 	h := newHarness(t)
 	id, at, complete := h.upload("")
 	complete()
-	testkit.Must(t, h.db.ScheduleAudits(t.Context(), time.Hour))
-	due, err := h.db.DueAudits(t.Context(), "", 0, registry.LocationAudit{}, 2)
+	testkit.Must(t, h.db.Audits.ScheduleAudits(t.Context(), time.Hour))
+	due, err := h.db.Audits.DueAudits(t.Context(), "", 0, registry.LocationAudit{}, 2)
 	if err != nil || len(due) != 1 {
 		t.Fatalf("%v, %v", due, err)
 	}
 	if _, found := h.check(); len(found) > 0 {
 		t.Errorf("without damage: %q", found)
 	}
-	if ok, err := h.db.ClaimAudit(t.Context(), due[0], "token", time.Minute); err != nil || !ok {
+	if ok, err := h.db.Audits.ClaimAudit(t.Context(), due[0], "token", time.Minute); err != nil || !ok {
 		t.Fatal(ok, err)
 	}
-	testkit.Must(t, h.db.FinishAudit(t.Context(), due[0].LocationID, "token", true))
+	testkit.Must(t, h.db.Audits.FinishAudit(t.Context(), due[0].LocationID, "token", true))
 	if _, found := h.check(); !slices.Equal(found, []string{"the data of an image is damaged, main, " + id}) {
 		t.Errorf("after an audit: %q", found)
 	}
@@ -280,7 +281,7 @@ func (h *harness) DeleteLocator(ctx context.Context, _ string, at image.Secret) 
 func TestCheckReportsRowsAndCachedDataOfMissingImages(t *testing.T) {
 	h := newHarness(t)
 	h.upload("") // without any image, the table could still be loading
-	_, err := h.db.AddHashJob(t.Context(), "gone", time.Hour)
+	_, err := h.db.Hashes.AddHashJob(t.Context(), "gone", time.Hour)
 	testkit.Must(t, err)
 	h.CountUnusedCached = func(context.Context, time.Duration) (int, error) { return 2, nil }
 	want := []string{"cached data of 2 deleted images, cache, ", "rows of 1 deleted images, locations or uploads, glimpse_hashing, "}

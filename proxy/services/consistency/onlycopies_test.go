@@ -22,16 +22,16 @@ func TestOnlyCopiesAreThoseThatNoRunningNodeCanRead(t *testing.T) {
 	testkit.Must(t, err)
 	// add gives an image a location. A Glance notes no node.
 	add := func(id, store, node string) {
-		if _, err := h.db.Get(ctx, id); err != nil {
-			_, err = h.db.Create(ctx, image.Image{ID: id, Status: image.Active, Visibility: image.Private})
+		if _, err := h.db.Images.Get(ctx, id); err != nil {
+			_, err = h.db.Images.Create(ctx, image.Image{ID: id, Status: image.Active, Visibility: image.Private})
 			testkit.Must(t, err)
 		}
-		up, err := h.db.BeginCopy(ctx, id, store, node)
+		up, err := h.db.Uploads.BeginCopy(ctx, id, store, node)
 		testkit.Must(t, err)
 		url := image.Secret("mem://" + map[string]string{"local": "m", "second": "s", "shared": "o"}[store] + "/" + id)
-		testkit.Must(t, h.db.SaveLocator(ctx, up.Token, url))
+		testkit.Must(t, h.db.Uploads.SaveLocator(ctx, up.Token, url))
 		at := registry.Activation{Size: 1, URL: url, Metadata: map[string]string{image.StoreKey: store}, Node: node}
-		_, err = h.db.ReplaceLocation(ctx, up, image.Location{}, at)
+		_, err = h.db.Uploads.ReplaceLocation(ctx, up, image.Location{}, at)
 		testkit.Must(t, err)
 	}
 	for id, copies := range map[string][][2]string{
@@ -60,10 +60,10 @@ func TestOnlyCopiesAreThoseThatNoRunningNodeCanRead(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	found, err := OnlyCopies{Registry: h.db, Stores: stores, Running: []string{"running"}}.OnThisNode(ctx, "self")
+	found, err := OnlyCopies{Registry: h.db.Inventory, Stores: stores, Running: []string{"running"}}.OnThisNode(ctx, "self")
 	testkit.Must(t, err)
 	expect(found, "Glance-here", "also-stopped", "only-here", "twice-here")
-	found, err = OnlyCopies{Registry: h.db, Stores: stores, Running: []string{"running", "self"}}.OnAbsentNodes(ctx)
+	found, err = OnlyCopies{Registry: h.db.Inventory, Stores: stores, Running: []string{"running", "self"}}.OnAbsentNodes(ctx)
 	testkit.Must(t, err)
 	expect(found, "only-stopped")
 }

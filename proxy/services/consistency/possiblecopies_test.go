@@ -27,23 +27,23 @@ func (h *harness) actions() string {
 func (h *harness) markDamaged() {
 	h.t.Helper()
 	ctx := h.t.Context()
-	testkit.Must(h.t, h.db.ScheduleAudits(ctx, time.Hour))
-	due, err := h.db.DueAudits(ctx, "", 0, registry.LocationAudit{}, 1)
+	testkit.Must(h.t, h.db.Audits.ScheduleAudits(ctx, time.Hour))
+	due, err := h.db.Audits.DueAudits(ctx, "", 0, registry.LocationAudit{}, 1)
 	testkit.Must(h.t, err)
-	_, err = h.db.ClaimAudit(ctx, due[0], "token", time.Minute)
+	_, err = h.db.Audits.ClaimAudit(ctx, due[0], "token", time.Minute)
 	testkit.Must(h.t, err)
-	testkit.Must(h.t, h.db.FinishAudit(ctx, due[0].LocationID, "token", true))
+	testkit.Must(h.t, h.db.Audits.FinishAudit(ctx, due[0].LocationID, "token", true))
 }
 
 // addLeftover writes an object that an ended upload of the image has certainly written.
 func (h *harness) addLeftover(id string) backends.Locator {
 	h.t.Helper()
 	ctx := h.t.Context()
-	up, err := h.db.BeginCopy(ctx, id, "main", "n1")
+	up, err := h.db.Uploads.BeginCopy(ctx, id, "main", "n1")
 	testkit.Must(h.t, err)
 	at := backendtest.PutObject(h.t, h.store, id+"-"+token, []byte("x"), 1)
-	testkit.Must(h.t, h.db.SaveLocator(ctx, up.Token, image.Secret(at.Reveal())))
-	testkit.Must(h.t, h.db.AbortUpload(ctx, up.Token, true))
+	testkit.Must(h.t, h.db.Uploads.SaveLocator(ctx, up.Token, image.Secret(at.Reveal())))
+	testkit.Must(h.t, h.db.Uploads.AbortUpload(ctx, up.Token, true))
 	return at
 }
 
@@ -77,7 +77,7 @@ func TestUnusedObjectMayBeTheOnlyCopy(t *testing.T) {
 		if isKept != (c.want != "") {
 			t.Errorf("%s: %s", name, got)
 		}
-		owners, err := h.db.ObjectOwners(t.Context(), []string{id})
+		owners, err := h.db.Inventory.ObjectOwners(t.Context(), []string{id})
 		testkit.Must(t, err)
 		isHandedOver := false
 		for _, up := range owners.Uploads {

@@ -63,7 +63,7 @@ func TestCheckOfMillionImagesNeedsLittleMemory(t *testing.T) {
 	runtime.GC()
 	runtime.ReadMemStats(&before)
 	c := Checker{
-		Registry: db, Stores: stores, Found: func(p Problem) { t.Errorf("%+v", p) },
+		Registry: sqltest.JoinParts(db), Stores: stores, Found: func(p Problem) { t.Errorf("%+v", p) },
 		IsElsewhere: func(context.Context, image.Location) (bool, error) { return false, nil },
 		CheckName: func(_ context.Context, id, _ string) (p NameProblem, _ error) {
 			return p, fmt.Errorf("the check doubts the name of the image %s", id)

@@ -47,7 +47,7 @@ func (stuckRegistry) StuckImages(context.Context, int) ([]string, error) { retur
 func TestCheckWarnsOfImageThatIsSavingForDays(t *testing.T) {
 	h := newHarness(t)
 	var found []Problem
-	h.Registry, h.Found = stuckRegistry{h.db}, func(p Problem) { found = append(found, p) }
+	h.Registry, h.Found = stuckRegistry{h.Registry}, func(p Problem) { found = append(found, p) }
 	if _, err := h.Run(t.Context()); err != nil || len(found) != 1 || found[0].ImageID != "id" || !found[0].IsWarning {
 		t.Errorf("%+v, %v", found, err)
 	}

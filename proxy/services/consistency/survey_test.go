@@ -21,7 +21,7 @@ func TestSurveyNamesNoPlaceOfURLWithSecret(t *testing.T) {
 			m.Locations = []image.Location{{URL: image.Secret(place + id), Status: "active"}}
 		})
 	}
-	got, err := Survey{Registry: h.db, Stores: h.Stores}.Run(t.Context())
+	got, err := Survey{Registry: h.db.Inventory, Stores: h.Stores}.Run(t.Context())
 	testkit.Must(t, err)
 	if len(got.Closed) != 3 {
 		t.Errorf("%d places, want one for each scheme", len(got.Closed))

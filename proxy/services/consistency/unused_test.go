@@ -19,7 +19,7 @@ func (h *harness) addGlanceObject(change func(*image.Image)) string {
 	h.t.Helper()
 	m := image.Image{ID: uuid.New().String(), Status: image.Queued, Visibility: image.Private}
 	change(&m)
-	_, err := h.db.Create(h.t.Context(), m)
+	_, err := h.db.Images.Create(h.t.Context(), m)
 	testkit.Must(h.t, err)
 	backendtest.PutObject(h.t, h.store, m.ID, []byte("x"), 1)
 	return m.ID
@@ -36,9 +36,9 @@ func TestObjectsThatAreBeingWrittenAreNotListed(t *testing.T) {
 	})
 	// A copy of Glimpse has given its object the name, and has not added its location yet.
 	id := h.addGlanceObject(func(m *image.Image) { m.Status = image.Active })
-	up, err := h.db.BeginCopy(t.Context(), id, "main", "n1")
+	up, err := h.db.Uploads.BeginCopy(t.Context(), id, "main", "n1")
 	testkit.Must(t, err)
-	testkit.Must(t, h.db.ClaimName(t.Context(), up.Token, registry.PublicName{URL: image.Secret("mem://m/" + id), Identity: "1"}))
+	testkit.Must(t, h.db.Uploads.ClaimName(t.Context(), up.Token, registry.PublicName{URL: image.Secret("mem://m/" + id), Identity: "1"}))
 
 	queued := h.addGlanceObject(func(*image.Image) {})
 	if _, found := h.check(); !slices.Equal(found, []string{mayBeForeign + queued}) {

@@ -22,9 +22,9 @@ func TestFarStoresAreCheckedObjectByObject(t *testing.T) {
 		{ID: "absent", Recorded: true, Backend: backends.Absent(backends.Caps{})},
 		{ID: "far", Recorded: true, Backend: struct{ backends.Store }{far}}, // without a list
 	})
-	m := origintest.AddGlanceImage(t, h.db, h.store, []byte("x"), nil)
-	origintest.AddLocation(t, h.db, m, "absent", mem.New("absent"), []byte("x"))
-	origintest.AddLocation(t, h.db, m, "far", mem.New("far"), []byte("x")) // the real store lacks the object
+	m := origintest.AddGlanceImage(t, h.db.Images, h.store, []byte("x"), nil)
+	origintest.AddLocation(t, h.db.Images, m, "absent", mem.New("absent"), []byte("x"))
+	origintest.AddLocation(t, h.db.Images, m, "far", mem.New("far"), []byte("x")) // the real store lacks the object
 	var found []Problem
 	h.Found = func(p Problem) { found = append(found, p) }
 	_, err := h.Run(t.Context())
@@ -43,7 +43,7 @@ func TestAbsentSiteIsNotAskedForEachName(t *testing.T) {
 	}
 	h.Stores.SetRecorded([]*origin.Store{{ID: "far", Recorded: true, Backend: withoutList{far, far}}})
 	for range 2 * parallel {
-		origintest.Queue(t, h.db, func(m *image.Image) { m.Locations = []image.Location{origintest.Location("far", m.ID+"-"+token)} })
+		origintest.Queue(t, h.db.Images, func(m *image.Image) { m.Locations = []image.Location{origintest.Location("far", m.ID+"-"+token)} })
 	}
 	var asked atomic.Int32
 	h.CheckName = func(context.Context, string, string) (NameProblem, error) {

@@ -74,7 +74,7 @@ func TestErrorOfDatabaseEndsTheWork(t *testing.T) {
 	f, ctx := newFixture(t), t.Context()
 	f.create("a", "golden")
 	m := f.create("b", "golden")
-	s, db := f.node("n1", "west", golden), &failingCall{Keeping: f.db}
+	s, db := f.node("n1", "west", golden), &failingCall{Keeping: f.db.Keeping}
 	f.exec("UPDATE glimpse_keep_rules SET node = 'gone', recorded = 0")
 	s.config.Registry, s.isTurn = db, func(int) bool { return false }
 	for name, work := range map[string]func() (any, error){

@@ -25,11 +25,11 @@ func TestNodeFollowsRulesOfKeeper(t *testing.T) {
 	f := newFixture(t)
 	keeper, node := f.node("keeper", "west", golden), f.node("node", "west", golden)
 	f.run(keeper)
-	reads := &recordReads{Keeping: f.db}
+	reads := &recordReads{Keeping: f.db.Keeping}
 	node.config.Registry, node.isTurn = reads, func(int) bool { return false }
 	f.exec("UPDATE glimpse_keep_rules SET recorded = 0 WHERE node = 'node'")
 	testkit.Must(t, node.follow(t.Context()))
-	records, err := f.db.RuleRecords(t.Context())
+	records, err := f.db.Keeping.RuleRecords(t.Context())
 	if err != nil || reads.n != 0 || len(records) != 2 || records[1].Age > 24*time.Hour {
 		t.Errorf("without a change: %d reads of %+v: %v", reads.n, records, err)
 	}

@@ -40,7 +40,7 @@ func TestHypervisorChangesNoRules(t *testing.T) {
 	f.exec("UPDATE glimpse_keep_rules SET recorded = 0")
 	c.NodeID, c.Passive = "hypervisor", true
 	testkit.Must(t, New(c).Refresh(t.Context()))
-	if records, err := f.db.RuleRecords(t.Context()); err != nil || len(records) != 1 || records[0].Node != "n1" {
+	if records, err := f.db.Keeping.RuleRecords(t.Context()); err != nil || len(records) != 1 || records[0].Node != "n1" {
 		t.Errorf("%+v, %v", records, err)
 	}
 }
@@ -51,10 +51,10 @@ func TestRuleEndsOnlyWithItsStore(t *testing.T) {
 	f.run(s)
 	f.exec("UPDATE glimpse_keep_rules SET recorded = 0")
 	testkit.Must(t, s.Exchange(t.Context()))
-	if records, err := f.db.RuleRecords(t.Context()); err != nil || len(records) != 1 || records[0].Age > forgetAge {
+	if records, err := f.db.Keeping.RuleRecords(t.Context()); err != nil || len(records) != 1 || records[0].Age > forgetAge {
 		t.Errorf("the node has not renewed its rule: %+v, %v", records, err)
 	}
-	if state, err := f.db.KeepState(t.Context()); state == "" {
+	if state, err := f.db.Keeping.KeepState(t.Context()); state == "" {
 		t.Errorf("the renewal makes the keeper read all images: %v", err)
 	}
 	if !s.isOutdated(registry.RuleRecord{Store: "forgotten", NodeZone: "east", Age: goneAge + time.Second}) {
@@ -87,7 +87,7 @@ func TestKeeperBeginsAgainAfterNodeIsGone(t *testing.T) {
 	f.run(s)
 	f.exec("UPDATE glimpse_keep_rules SET node = 'gone', recorded = 0")
 	testkit.Must(t, s.Exchange(t.Context()))
-	if state, err := f.db.KeepState(t.Context()); state != "" || err != nil {
+	if state, err := f.db.Keeping.KeepState(t.Context()); state != "" || err != nil {
 		t.Errorf("the keeper continues from %s, %v", state, err)
 	}
 }

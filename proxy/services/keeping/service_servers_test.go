@@ -49,7 +49,7 @@ func testRulesOnServer(t *testing.T, newDatabase func(testing.TB) string) {
 		t.Errorf("another node has read %+v", got)
 	}
 	for _, least := range []time.Duration{0, 2 * time.Minute, 6 * time.Minute} {
-		if wait, err := f.db.BookTransfer(t.Context(), "west", 4*time.Minute, time.Second); err != nil || wait <= least {
+		if wait, err := f.db.Keeping.BookTransfer(t.Context(), "west", 4*time.Minute, time.Second); err != nil || wait <= least {
 			t.Errorf("a booking waits for %v, want more than %v: %v", wait, least, err)
 		}
 	}

@@ -37,9 +37,9 @@ func (f fixture) node(id, zone string, rules map[string]StoreRules) *Service {
 	f.t.Helper()
 	stores, err := origin.NewStores([]origin.Store{{ID: "main"}, {ID: "site"}}, "main", false)
 	testkit.Must(f.t, err)
-	s := New(Config{Registry: f.db, Stores: stores, Rules: rules, NodeID: id, Zone: zone, Log: slog.New(slog.DiscardHandler)})
+	s := New(Config{Registry: f.db.Keeping, Stores: stores, Rules: rules, NodeID: id, Zone: zone, Log: slog.New(slog.DiscardHandler)})
 	testkit.Must(f.t, s.Refresh(f.t.Context()))
-	f.db.SetKeepRules(s)
+	f.db.Keeping.SetKeepRules(s)
 	return s
 }
 
@@ -56,14 +56,14 @@ func (f fixture) create(id, tag string, stores ...string) image.Image {
 	for _, store := range append([]string{"main"}, stores...) {
 		m.Locations = append(m.Locations, locationIn(store, id))
 	}
-	m, err := f.db.Create(f.t.Context(), m)
+	m, err := f.db.Images.Create(f.t.Context(), m)
 	testkit.Must(f.t, err)
 	return m
 }
 
 func (f fixture) change(id string, fn func(*image.Image)) {
 	f.t.Helper()
-	_, err := f.db.Update(f.t.Context(), id, func(m *image.Image) error { fn(m); return nil })
+	_, err := f.db.Images.Update(f.t.Context(), id, func(m *image.Image) error { fn(m); return nil })
 	testkit.Must(f.t, err)
 }
 
@@ -77,7 +77,7 @@ func (f fixture) run(s *Service) registry.Report {
 // expectJobs compares the images that have a job of a rule for the store "site".
 func (f fixture) expectJobs(when string, want ...string) {
 	f.t.Helper()
-	jobs, err := f.db.DueCopies(f.t.Context(), registry.CopyQuery{RuleStores: []string{"site"}})
+	jobs, err := f.db.ImportTasks.DueCopies(f.t.Context(), registry.CopyQuery{RuleStores: []string{"site"}})
 	testkit.Must(f.t, err)
 	var got []string
 	for _, j := range jobs {
@@ -115,7 +115,7 @@ func TestChangeOfRecordAddsAndRemovesJob(t *testing.T) {
 		f.expectJobs(step.name, step.want...)
 	}
 	// The change of one tag usually loads no other tags.
-	_, err := f.db.UpdateTag(t.Context(), "a", "old", -1, func(m *image.Image) error {
+	_, err := f.db.Images.UpdateTag(t.Context(), "a", "old", -1, func(m *image.Image) error {
 		m.Tags = slices.DeleteFunc(m.Tags, func(tag string) bool { return tag == "old" })
 		if len(m.Tags) != 1 {
 			t.Errorf("the rules see the tags %q", m.Tags)
@@ -192,7 +192,7 @@ func TestRemovedCopyDoesNotComeBack(t *testing.T) {
 		f.change("a", func(m *image.Image) { m.MinDisk++ })
 		f.run(s)
 		f.expectJobs(name + ", after a change")
-		m, err := f.db.Get(t.Context(), "a")
+		m, err := f.db.Images.Get(t.Context(), "a")
 		testkit.Must(t, err)
 		if wanted, err := s.Wants(t.Context(), m, "site"); wanted || err != nil {
 			t.Errorf("%s: the copy is wanted: %v", name, err)
@@ -327,7 +327,7 @@ func TestPreviewNamesWhatIsSkipped(t *testing.T) {
 	f.create("e-quota", "golden")
 	f.create("f-plain", "plain")
 	rules := f.node("n1", "west", golden).rules.Load()
-	all, err := Preview(t.Context(), f.db, f.db, rules, []string{"site"}, Limits{Locations: 2, Storage: 999})
+	all, err := Preview(t.Context(), f.db.Keeping, f.db.Images, rules, []string{"site"}, Limits{Locations: 2, Storage: 999})
 	testkit.Must(t, err)
 	want := []string{"skip somebody", "present", "skip api.image_location_quota", "copy", "skip the project"}
 	if !slices.EqualFunc(all, want, func(f Forecast, w string) bool { return strings.HasPrefix(string(f.Action)+" "+f.Reason, w) }) {
@@ -340,7 +340,7 @@ func TestPreviewNamesWhatIsSkipped(t *testing.T) {
 func TestJobOfEndedRequestHindersNoRule(t *testing.T) {
 	f := newFixture(t)
 	f.create("a", "golden")
-	_, _, err := f.db.UpdateImports(t.Context(), "a", func(x *registry.Imports) error {
+	_, _, err := f.db.ImportTasks.UpdateImports(t.Context(), "a", func(x *registry.Imports) error {
 		x.Jobs = []*registry.CopyJob{{Store: "site", State: registry.CopyFailed}}
 		return nil
 	})

@@ -18,7 +18,7 @@ import (
 
 // Store is a registry on SQLite.
 type Store struct {
-	*sqlstore.DB
+	Joined
 	t    *testing.T
 	path string
 }
@@ -48,7 +48,7 @@ func open(t *testing.T, path string, uploadLease time.Duration) *Store {
 			t.Error(err)
 		}
 	})
-	return &Store{DB: db, t: t, path: path}
+	return &Store{Joined: JoinParts(db), t: t, path: path}
 }
 
 // MemoryDir creates a folder for the test, in memory if possible: write transactions wait for a disk.

@@ -28,7 +28,7 @@ func ByIDOrName(
 
 // Find returns the image with this id in the database, or else the image with this name.
 func Find(ctx context.Context, db *sqlstore.DB, what string) (image.Image, error) {
-	return ByIDOrName(ctx, db, what, false, db.Get)
+	return ByIDOrName(ctx, db, what, false, db.Images.Get)
 }
 
 // FindIDs replaces the names in a list by ids. It fails unless each element means one image.
@@ -41,9 +41,9 @@ func FindIDs(ctx context.Context, db *sqlstore.DB, list []string) (ids []string,
 	return ids, errors.Join(errs...)
 }
 
-// findByName returns the id of the image with this name; see imageapi.Choose and DB.ImagesWithName.
+// findByName returns the id of the image with this name; see imageapi.Choose and Images.ImagesWithName.
 func findByName(ctx context.Context, db *sqlstore.DB, name string, restorable bool) (string, error) {
-	list, err := db.ImagesWithName(ctx, name, restorable)
+	list, err := db.Images.ImagesWithName(ctx, name, restorable)
 	if err != nil {
 		return "", err
 	}

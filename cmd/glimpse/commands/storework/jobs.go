@@ -70,7 +70,7 @@ func forEachImage(ctx context.Context, w *storage.Admin, ids []string, fn func(i
 		return w.ForEachImage(ctx, fn)
 	}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
-		m, err := w.DB.Get(ctx, id)
+		m, err := w.DB.Images.Get(ctx, id)
 		if err == nil {
 			err = fn(m)
 		}

@@ -27,7 +27,7 @@ func (c Reattach) Do(ctx context.Context, w *storage.Admin, out, _ io.Writer) er
 	ids := slices.Sorted(maps.Keys(found))
 	list, stores := make([]image.Image, len(ids)), make([]string, len(ids))
 	for i, id := range ids {
-		list[i], _ = w.DB.Get(ctx, id) // only for the size: Reattach reports the error
+		list[i], _ = w.DB.Images.Get(ctx, id) // only for the size: Reattach reports the error
 	}
 	jobs, attached, failed := newImageJobs(out, "comparing", 1, list), 0, 0
 	err := jobs.run(ctx, func(ctx context.Context, i int, _ func(int)) (err error) {

@@ -67,7 +67,7 @@ func (a *Admin) AbandonStore(ctx context.Context, store string, dryRun bool, rep
 	if err := pause.For(ctx, min(a.owner.Config.Registry.MaxStaleness, directoryInterval)); err != nil {
 		return err
 	}
-	return a.DB.AbandonUploads(ctx, store)
+	return a.DB.Deletions.AbandonUploads(ctx, store)
 }
 
 // checkLost refuses a store that a node still uses.
@@ -78,7 +78,7 @@ func (a *Admin) checkLost(ctx context.Context, store string) error {
 	if a.owner.Config.Stores[store] != nil {
 		return image.Errorf(image.Conflict, "The configuration has the store %s: remove it on all nodes, and restart them.", store)
 	}
-	nodes, err := a.DB.LiveNodes(ctx)
+	nodes, err := a.DB.Nodes.LiveNodes(ctx)
 	if i := slices.IndexFunc(nodes, func(n registry.NodeRow) bool { return slices.Contains(n.Stores, store) }); i >= 0 {
 		return image.Errorf(image.Conflict, "The node %s runs with the store %s in its configuration.", nodes[i].Name, store)
 	}
@@ -99,7 +99,7 @@ func (a *Admin) findImagesOfLost(ctx context.Context, store string) ([]string, e
 	const batch = 500
 	ids := map[string]bool{}
 	for after := int64(0); ; {
-		page, err := a.DB.LocationsAfter(ctx, after, batch)
+		page, err := a.DB.Inventory.LocationsAfter(ctx, after, batch)
 		if err != nil || len(page) == 0 {
 			return slices.Sorted(maps.Keys(ids)), err
 		}
@@ -114,12 +114,12 @@ func (a *Admin) findImagesOfLost(ctx context.Context, store string) ([]string, e
 
 // loadWithData also returns a deleted image. Its restore would bring the lost location back, and its end would delete the data.
 func (a *Admin) loadWithData(ctx context.Context, id string) (image.Image, error) {
-	m, err := a.DB.Get(ctx, id)
+	m, err := a.DB.Images.Get(ctx, id)
 	if image.KindOf(err) != image.NotFound {
 		return m, err
 	}
 	m = image.Image{ID: id, Status: image.PendingDelete}
-	owners, err := a.DB.ObjectOwners(ctx, []string{id})
+	owners, err := a.DB.Inventory.ObjectOwners(ctx, []string{id})
 	for _, l := range owners.Locations {
 		l.Status = string(image.Active) // so that FindOtherCopy asks its store
 		m.Locations = append(m.Locations, l.Location)
@@ -140,7 +140,7 @@ func (a *Admin) abandonCopy(ctx context.Context, m image.Image, store string, dr
 	rest.Locations = others
 	good, err := a.Resolver.FindOtherCopy(ctx, rest, image.Location{})
 	if good != 0 && !dryRun {
-		err = a.DB.AbandonLocations(ctx, m.ID, store, lost, good)
+		err = a.DB.Deletions.AbandonLocations(ctx, m.ID, store, lost, good)
 	}
 	return LostCopy{Image: m, HasOther: good != 0, Err: err}
 }

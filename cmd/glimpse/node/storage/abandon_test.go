@@ -37,15 +37,15 @@ func (s lostSite) addImage(stores ...string) image.Image {
 			testkit.Must(s.t, os.WriteFile(file, []byte("data"), 0o600))
 		}
 		m.Locations = append(m.Locations, image.LocationIn(store, image.Secret("file://"+file)))
-		testkit.Must(s.t, s.DB.AdoptObject(s.t.Context(), m.ID, store, store, image.Secret("file://"+file)))
+		testkit.Must(s.t, s.DB.Deletions.AdoptObject(s.t.Context(), m.ID, store, store, image.Secret("file://"+file)))
 	}
-	m, err := s.DB.Create(s.t.Context(), m)
+	m, err := s.DB.Images.Create(s.t.Context(), m)
 	testkit.Must(s.t, err)
 	return m
 }
 
 func (s lostSite) setStatus(m image.Image, status image.Status) {
-	_, err := s.DB.Update(s.t.Context(), m.ID, func(m *image.Image) error { return m.SetStatus(status) })
+	_, err := s.DB.Images.Update(s.t.Context(), m.ID, func(m *image.Image) error { return m.SetStatus(status) })
 	testkit.Must(s.t, err)
 }
 
@@ -58,7 +58,7 @@ func (s lostSite) expectLocations(m image.Image, want int) {
 
 func (s lostSite) expectReaperWork(store string, want int) {
 	s.t.Helper()
-	if all, err := s.DB.UploadsToClean(s.t.Context(), 100, registry.StoreAccess{Stores: []string{store}}); err != nil || len(all) != want {
+	if all, err := s.DB.Deletions.UploadsToClean(s.t.Context(), 100, registry.StoreAccess{Stores: []string{store}}); err != nil || len(all) != want {
 		s.t.Errorf("the reaper of %s gets %d uploads, want %d: %v", store, len(all), want, err)
 	}
 }
@@ -77,7 +77,7 @@ func TestAbandonedStoreLeavesNoWorkForReapers(t *testing.T) {
 	s.expectLocations(active, 1)
 	s.expectLocations(pending, 1)
 	s.setStatus(active, image.Deleted)
-	_, err := s.DB.FinishDelete(t.Context(), pending.ID, 0)
+	_, err := s.DB.Deletions.FinishDelete(t.Context(), pending.ID, 0)
 	testkit.Must(t, err)
 	s.expectReaperWork("east", 0)
 	s.expectReaperWork("centre", 2)
@@ -90,7 +90,7 @@ func TestLastCopyIsNeverAbandoned(t *testing.T) {
 	unconfirmed, importing := s.addImage("east", "west"), s.addImage("east", "centre")
 	testkit.Must(t, os.Remove(filepath.Join(s.dir, missing.ID)))
 	task := registry.Task{ID: uuid.New().String(), Type: registry.TaskImageImport, Status: registry.TaskPending, ImageID: importing.ID}
-	_, _, err := s.DB.StartTask(t.Context(), registry.TaskRun{Task: task}, true, func(m *image.Image, _ registry.StagedUpload) error {
+	_, _, err := s.DB.ImportTasks.StartTask(t.Context(), registry.TaskRun{Task: task}, true, func(m *image.Image, _ registry.StagedUpload) error {
 		m.Properties = map[string]string{"os_glance_import_task": task.ID}
 		return nil
 	})
@@ -104,14 +104,14 @@ func TestLastCopyIsNeverAbandoned(t *testing.T) {
 			t.Errorf("image %d: named %t, failed %t", i, named, failed)
 		}
 	}
-	if err := s.DB.AbandonLocations(t.Context(), only.ID, "east", only.Locations, -1); image.KindOf(err) != image.Conflict {
+	if err := s.DB.Deletions.AbandonLocations(t.Context(), only.ID, "east", only.Locations, -1); image.KindOf(err) != image.Conflict {
 		t.Errorf("the other copy has gone meanwhile: %v", err)
 	}
 }
 
 func TestStoreInUseIsNotAbandoned(t *testing.T) {
 	s := newLostSite(t)
-	testkit.Must(t, s.DB.SaveHeartbeat(t.Context(), registry.NodeRow{ID: "east", Stores: []string{"east"}, Epoch: 1, TTL: time.Hour}))
+	testkit.Must(t, s.DB.Nodes.SaveHeartbeat(t.Context(), registry.NodeRow{ID: "east", Stores: []string{"east"}, Epoch: 1, TTL: time.Hour}))
 	for _, store := range []string{"centre", "east", ""} {
 		if s.AbandonStore(t.Context(), store, true, nil) == nil {
 			t.Errorf("the store %q was not refused", store)

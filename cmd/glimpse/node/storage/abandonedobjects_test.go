@@ -17,7 +17,7 @@ func TestNoUploadNamesAbandonedObject(t *testing.T) {
 	s.setStatus(deleted, image.Deleted)
 	testkit.Must(t, s.AbandonStore(t.Context(), "east", false, func(LostCopy) {}))
 	for id, want := range map[string][]string{copied.ID: {"centre"}, deleted.ID: nil, only.ID: {"east"}} {
-		owners, err := s.DB.ObjectOwners(t.Context(), []string{id})
+		owners, err := s.DB.Inventory.ObjectOwners(t.Context(), []string{id})
 		testkit.Must(t, err)
 		var stores []string
 		for _, up := range owners.Uploads {

@@ -37,7 +37,7 @@ func (a *Admin) Stores() *origin.Stores { return a.owner.index }
 
 // Reap runs the reaper once. Unlike a node, a command fails if data stays in a place that no store names.
 func (a *Admin) Reap(ctx context.Context) (registry.Report, error) {
-	reaper := &registry.Reaper{Uploads: a.DB, Deleter: a.Deleter, Access: a.Resolver.Reach(), Log: slog.New(slog.DiscardHandler)}
+	reaper := &registry.Reaper{Uploads: a.DB.Registry, Deleter: a.Deleter, Access: a.Resolver.Reach(), Log: slog.New(slog.DiscardHandler)}
 	report, err := a.owner.ReaperPass(reaper)(ctx)
 	return report, cmp.Or(err, reaper.FindObstacle(backends.ErrUnnamedPlace))
 }
@@ -47,7 +47,7 @@ func (a *Admin) MissingStores(ctx context.Context) ([]string, error) {
 	if a.owner.Config.API.SingleStore { // locations contain no store ids
 		return nil, nil
 	}
-	return diagnosis.FindMissingStores(ctx, a.owner.Config, a.DB)
+	return diagnosis.FindMissingStores(ctx, a.owner.Config, a.DB.Inventory, a.DB.Nodes)
 }
 
 // RequestAudit lets the nodes audit all copies of an image soon, unless the configuration disables audits or the database is
@@ -57,9 +57,9 @@ func (a *Admin) RequestAudit(ctx context.Context, imageID string) (bool, error) 
 	if period == 0 {
 		return false, nil
 	}
-	err := a.DB.ScheduleAudits(ctx, period) // new locations are not in the list yet
+	err := a.DB.Audits.ScheduleAudits(ctx, period) // new locations are not in the list yet
 	if err == nil {
-		err = a.DB.RequestAudits(ctx, imageID, 0)
+		err = a.DB.Audits.RequestAudits(ctx, imageID, 0)
 	}
 	if registry.IsReadOnly(err) {
 		return false, nil
@@ -69,7 +69,7 @@ func (a *Admin) RequestAudit(ctx context.Context, imageID string) (bool, error) 
 
 // ExplainOtherNode returns the error for an image whose data in a store is in the folder of another node.
 func (a *Admin) ExplainOtherNode(ctx context.Context, m image.Image, store string) error {
-	holder, err := a.DB.Holder(ctx, a.Stores().In(m, store)[0].ID)
+	holder, err := a.DB.Inventory.Holder(ctx, a.Stores().In(m, store)[0].ID)
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (a *Admin) FindStore(id string) (origin.Store, error) {
 
 // ForEachImage calls fn for every image with data, also hidden ones, in the order of their ids.
 func (a *Admin) ForEachImage(ctx context.Context, fn func(image.Image) error) error {
-	return a.DB.ForEachImage(ctx, func(m image.Image) error {
+	return a.DB.Images.ForEachImage(ctx, func(m image.Image) error {
 		if len(m.Locations) == 0 {
 			return nil
 		}
@@ -97,7 +97,7 @@ func (a *Admin) ForEachImage(ctx context.Context, fn func(image.Image) error) er
 // AwaitConfirmation waits shortly for the heartbeat of a node, which shows that the database is no copy. Until then,
 // the command deletes no data.
 func (a *Admin) AwaitConfirmation(ctx context.Context) error {
-	for try := 0; errors.Is(a.DB.CheckMember(ctx), registry.ErrUnconfirmed) && try < 5; try++ {
+	for try := 0; errors.Is(a.DB.Owners.CheckMember(ctx), registry.ErrUnconfirmed) && try < 5; try++ {
 		if err := pause.For(ctx, time.Second); err != nil {
 			return err
 		}

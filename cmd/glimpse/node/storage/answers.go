@@ -14,7 +14,6 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/base/usertext"
 	"glimpse/registry/image"
-	"glimpse/registry/sqlstore"
 )
 
 // question is what a command asks the nodes about a store. It travels as JSON, so the names of the fields never change.
@@ -66,9 +65,9 @@ func (a *Admin) answerCommands(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-soon:
-		case <-a.DB.Asked():
+		case <-a.DB.Questions.Asked():
 		}
-		taken, err := a.DB.TakeQuestions(ctx, a.owner.NodeID)
+		taken, err := a.DB.Questions.TakeQuestions(ctx, a.owner.NodeID)
 		if err != nil { // the next call of Attend repeats it, and the command names a silent node
 			continue
 		}
@@ -97,7 +96,7 @@ func (a *Admin) answerCommand(parent context.Context, id, text string) error {
 	if err != nil {
 		return err
 	}
-	return a.DB.Answer(parent, id, a.owner.NodeID, string(reply))
+	return a.DB.Questions.Answer(parent, id, a.owner.NodeID, string(reply))
 }
 
 func (a *Admin) examine(ctx context.Context, q question) (r answer) {
@@ -131,7 +130,7 @@ var errReadByOthers = errors.New("other nodes read the copy")
 
 // readEnd reads the last bytes of a copy past the caches. The command has verified the rest.
 func (a *Admin) readEnd(ctx context.Context, c copyRef) error {
-	m, err := sqlstore.WithKeptImages{DB: a.DB}.Get(registry.WithCurrentFacts(ctx), c.Image)
+	m, err := a.DB.WithKeptImages().Get(registry.WithCurrentFacts(ctx), c.Image)
 	if err != nil {
 		return err
 	}

@@ -53,7 +53,7 @@ func ConnectStores(ctx context.Context, c config.Config, db *sqlstore.DB, log *s
 		return nil //nolint:nilerr // checkMachine reports it
 	}
 	if s.DB != nil {
-		if s.Settings, err = LoadClusterSettings(ctx, s.DB); err != nil {
+		if s.Settings, err = LoadClusterSettings(ctx, s.DB.Settings); err != nil {
 			return err
 		}
 	}

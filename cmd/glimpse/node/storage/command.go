@@ -88,7 +88,7 @@ func openAdmin(ctx context.Context, c config.Config, use Use, log, leftData *slo
 	if p.NodeID, err = datadir.EnsureID(c.DataDir); err != nil { // the folders of unshared file stores belong to this node
 		return nil, err
 	}
-	if p.Settings, err = LoadClusterSettings(ctx, p.DB); err != nil {
+	if p.Settings, err = LoadClusterSettings(ctx, p.DB.Settings); err != nil {
 		switch {
 		case image.KindOf(err) == image.Unavailable: // an outage names its own cause
 		case LacksRecords(ctx, c, p.DB):
@@ -98,7 +98,7 @@ func openAdmin(ctx context.Context, c config.Config, use Use, log, leftData *slo
 		}
 		return nil, err
 	}
-	if err := p.DB.Visit(ctx, p.NodeID, use == Writing); err != nil {
+	if err := p.DB.Owners.Visit(ctx, p.NodeID, use == Writing); err != nil {
 		return nil, err
 	}
 	s, err := Open(ctx, p)

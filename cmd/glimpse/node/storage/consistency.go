@@ -11,22 +11,24 @@ import (
 	"glimpse/proxy/services/consistency"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore"
 )
 
 // CheckConsistency compares the database with the stores and the caches; see package consistency.
 func (a *Admin) CheckConsistency(ctx context.Context, deleteUnused bool, found func(consistency.Problem)) (consistency.Result, error) {
-	restored, err := a.DB.IsRestored(ctx)
+	restored, err := a.DB.Settings.IsRestored(ctx)
 	if err != nil {
 		return consistency.Result{}, err
 	}
 	c := consistency.Checker{
-		Registry: a.DB, Stores: a.Stores(), NodeID: a.Resolver.Reach().Node, IsElsewhere: a.Resolver.IsOnOtherNode,
+		Registry: checkedRegistry{a.DB.Inventory, a.DB.Audits, a.DB.Uploads, a.DB.Deletions},
+		Stores:   a.Stores(), NodeID: a.Resolver.Reach().Node, IsElsewhere: a.Resolver.IsOnOtherNode,
 		DeleteUnused: deleteUnused, Found: found,
-		CountUnusedCached: opsapi.AllCaches{Config: a.owner.Config, DB: a.DB}.CountUnused, Restored: restored,
+		CountUnusedCached: opsapi.AllCaches{Config: a.owner.Config, DB: a.DB.Caches}.CountUnused, Restored: restored,
 		CheckName: a.findNameProblem, IsFar: a.Resolver.IsFar,
 		Clustered: a.owner.Config.IsClustered(), MayDelete: a.Deleter.Twins().MayDelete, HasNewRecord: a.hasNewRecord,
 	}
-	records, err := a.DB.CheckRecords(ctx, ReadTrace(a.owner.Config))
+	records, err := a.DB.Settings.CheckRecords(ctx, ReadTrace(a.owner.Config))
 	if err != nil {
 		return consistency.Result{}, err
 	}
@@ -39,7 +41,7 @@ func (a *Admin) CheckConsistency(ctx context.Context, deleteUnused bool, found f
 }
 
 func (a *Admin) hasNewRecord(ctx context.Context, l registry.ImageLocation) (bool, error) {
-	m, err := a.DB.Get(ctx, l.ImageID)
+	m, err := a.DB.Images.Get(ctx, l.ImageID)
 	if image.KindOf(err) == image.NotFound {
 		return false, nil
 	}
@@ -60,11 +62,11 @@ func (a *Admin) reportOnlyCopies(ctx context.Context, found func(consistency.Pro
 	if !a.owner.Config.IsClustered() {
 		return nil
 	}
-	live, err := a.DB.LiveNodes(ctx)
+	live, err := a.DB.Nodes.LiveNodes(ctx)
 	if err != nil || len(live) == 0 {
 		return err
 	}
-	search := consistency.OnlyCopies{Registry: a.DB, Stores: a.Stores()}
+	search := consistency.OnlyCopies{Registry: a.DB.Inventory, Stores: a.Stores()}
 	for _, n := range live {
 		search.Running = append(search.Running, n.ID)
 	}
@@ -91,4 +93,12 @@ func (a *Admin) IsOnOtherDatabase(ctx context.Context) bool {
 	defer c.Close()
 	r, _ := c.Report(ctx) // a stopped node knows nothing
 	return slices.ContainsFunc(r.Problems, func(p status.Problem) bool { return p.Kind == diagnosis.OtherDatabase })
+}
+
+// checkedRegistry implements consistency.Registry.
+type checkedRegistry struct {
+	*sqlstore.Inventory
+	*sqlstore.Audits
+	*sqlstore.Uploads
+	*sqlstore.Deletions
 }

@@ -17,6 +17,7 @@ import (
 	"glimpse/proxy/images/twins"
 	"glimpse/registry"
 	"glimpse/registry/periodic"
+	"glimpse/registry/sqlstore"
 )
 
 // farStores connects package farstore with a node or a command. It is nil if the process uses only its own configuration.
@@ -56,7 +57,8 @@ func (s *Stores) openFarStores() {
 	}
 	f := &farStores{storeTasks: &storeTasks{}, owner: s}
 	f.Service = farstore.New(farstore.Config{
-		Registry: s.DB, NodeID: s.NodeID, Zone: c.Node.Zone, Dial: f.dial, IsMember: f.isMember, Tasks: f.storeTasks,
+		Registry: farRegistry{s.DB.Registry, s.DB.Nodes, s.DB.Inventory},
+		NodeID:   s.NodeID, Zone: c.Node.Zone, Dial: f.dial, IsMember: f.isMember, Tasks: f.storeTasks,
 		SendRate: s.SendRate, IsClient: c.Node.Role == "client", SizeCap: int64(c.API.ImageSizeCap),
 		Reader: func() *origin.Reader { return s.source.Load().Reader },
 	})
@@ -85,7 +87,7 @@ func (s *Stores) StoreWork() transport.StoreWork {
 
 // findNode asks the database, because the gossip may not know a new node yet.
 func (f *farStores) findNode(ctx context.Context, id string) (registry.NodeRow, error) {
-	rows, err := f.owner.DB.LiveNodes(ctx)
+	rows, err := f.owner.DB.Nodes.LiveNodes(ctx)
 	if err != nil {
 		return registry.NodeRow{}, err
 	}
@@ -175,4 +177,11 @@ func (s *Stores) ReaperPass(r *registry.Reaper) func(context.Context) (registry.
 		}
 		return report, errors.Join(lookupErr, err)
 	}
+}
+
+// farRegistry implements farstore.Registry.
+type farRegistry struct {
+	registry.Uploads
+	*sqlstore.Nodes
+	*sqlstore.Inventory
 }

@@ -13,6 +13,7 @@ import (
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/registry"
+	"glimpse/registry/sqlstore"
 )
 
 func TestOnlyMembersOfAClusterOfferStoreWork(t *testing.T) {
@@ -22,7 +23,7 @@ func TestOnlyMembersOfAClusterOfferStoreWork(t *testing.T) {
 		"hypervisor": func(c *config.Config) { c.Node.Role = "client" },
 		"trial":      func(c *config.Config) { c.Trial = true },
 	} {
-		s := newStores(Process{Config: config.Default()})
+		s := newStores(Process{Config: config.Default(), DB: new(sqlstore.DB)})
 		s.Config.Cluster.Label = "test"
 		change(&s.Config)
 		s.openFarStores()
@@ -43,7 +44,7 @@ func TestOnlyRunningMembersMayAskForStoreWork(t *testing.T) {
 	s := announceSite(t, db, "az1", nil)
 	s.Members = knownNodes{{ID: "member", Role: placement.Member, Weight: 1}, {ID: "hypervisor", Role: placement.Client}}
 	for id, role := range map[string]string{"new-edge": EdgeRole, "new-hypervisor": placement.Client.String()} {
-		testkit.Must(t, db.SaveHeartbeat(t.Context(), registry.NodeRow{ID: id, Role: role, Epoch: 1, TTL: time.Hour}))
+		testkit.Must(t, db.Nodes.SaveHeartbeat(t.Context(), registry.NodeRow{ID: id, Role: role, Epoch: 1, TTL: time.Hour}))
 	}
 	for id, want := range map[string]bool{"member": true, "new-edge": true, "hypervisor": false, "new-hypervisor": false, "unknown": false} {
 		if got := s.far.isMember(t.Context(), id); got != want {
@@ -67,7 +68,7 @@ func TestStoreWorkTravelsOnlyBetweenRunningNodes(t *testing.T) {
 	expect("az3", "az3 does not run")
 
 	s.DialWorker = nil // as in a command
-	testkit.Must(t, db.RemoveNode(t.Context(), "az1", 1))
+	testkit.Must(t, db.Nodes.RemoveNode(t.Context(), "az1", 1))
 	expect("az2", "only while the node of its configuration runs")
 }
 
@@ -100,7 +101,7 @@ func TestReaperStandsInForZoneWithoutNodesUntilItFails(t *testing.T) {
 		}
 	}
 	expect(failure, "own") // this failure starts no pause
-	testkit.Must(t, db.RemoveNode(t.Context(), "az2", 1))
+	testkit.Must(t, db.Nodes.RemoveNode(t.Context(), "az2", 1))
 	expect(nil, "own", "az2")
 	expect(failure, "own", "az2")
 	expect(nil, "own")

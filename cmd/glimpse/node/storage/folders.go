@@ -16,23 +16,23 @@ import (
 )
 
 // folderRecords is the part of the database that describes folders.
-type folderRecords interface {
+type folderRecords struct {
 	registry.Settings
 	registry.Locations
 }
 
 // savedMarkers lets a node check its folders after a start without the database.
 type savedMarkers struct {
-	folderRecords
-	saved *offline.Records
+	settings registry.Settings
+	saved    *offline.Records
 }
 
 func (m savedMarkers) GetSetting(ctx context.Context, name string) (string, error) {
-	return m.saved.Remember(name, func() (string, error) { return m.folderRecords.GetSetting(ctx, name) })
+	return m.saved.Remember(name, func() (string, error) { return m.settings.GetSetting(ctx, name) })
 }
 
 func (m savedMarkers) InitSetting(ctx context.Context, name, value string) (string, error) {
-	return m.saved.Remember(name, func() (string, error) { return m.folderRecords.InitSetting(ctx, name, value) })
+	return m.saved.Remember(name, func() (string, error) { return m.settings.InitSetting(ctx, name, value) })
 }
 
 // folderRegistry stores the markers of folders and finds their images, so that a file store notices an unmounted folder.
@@ -97,5 +97,5 @@ var _ file.Registry = folderRegistry{}
 
 // FilesIn returns the names of at most n files that images have in a folder, on any node.
 func FilesIn(ctx context.Context, db *sqlstore.DB, folder string, n int) ([]string, error) {
-	return folderRegistry{registry: db}.Files(ctx, folder, n)
+	return folderRegistry{registry: folderRecords{db.Settings, db.Inventory}}.Files(ctx, folder, n)
 }

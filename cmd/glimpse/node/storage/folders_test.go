@@ -30,7 +30,7 @@ type folderNode struct {
 }
 
 // canUse reports whether the node uses the folder.
-func (n folderNode) canUse(t *testing.T, r registry.Registry, folder string) bool {
+func (n folderNode) canUse(t *testing.T, r *sqltest.Store, folder string) bool {
 	t.Helper()
 	c := config.Default()
 	if n.clustered {
@@ -41,7 +41,7 @@ func (n folderNode) canUse(t *testing.T, r registry.Registry, folder string) boo
 	}
 	oc, err := open.Decode("main", config.Store{"type": "file", "path": folder, "shared": n.shared, "read_only": n.readOnly}, open.Dirs{})
 	testkit.Must(t, err)
-	verifyFolders(oc.Driver.(*open.File), oc, c, n.id, r)
+	verifyFolders(oc.Driver.(*open.File), oc, c, n.id, folderRecords{r, r})
 	s, err := open.Open(t.Context(), "main", oc)
 	testkit.Must(t, err)
 	defer s.Close()
@@ -115,7 +115,7 @@ func TestFolderFilesAreFoundByGlanceAndGlimpseURLs(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	names, err := folderRegistry{registry: r}.Files(context.Background(), folder, 10)
+	names, err := folderRegistry{registry: folderRecords{r, r}}.Files(context.Background(), folder, 10)
 	if got := strings.Join(names, " "); err != nil || got != "c b a" {
 		t.Errorf("%q %v", got, err)
 	}

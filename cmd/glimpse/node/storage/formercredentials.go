@@ -17,7 +17,7 @@ func (s *Stores) storeKeys(ctx context.Context, id string) (map[string]any, erro
 	if !open.Traits(kind).FormerCredentials || keys[credentialsKey] != nil || s.DB == nil || s.looksOnly {
 		return keys, nil
 	}
-	keeps, err := s.Saved.Remember(credentialsKey, func() (bool, error) { return s.DB.KeepsCredentials(ctx) })
+	keeps, err := s.Saved.Remember(credentialsKey, func() (bool, error) { return s.DB.Settings.KeepsCredentials(ctx) })
 	//mutate:replace cmd/glimpse/node.TestLocationsReachNoDataOfConfiguredStores !keeps => !keeps && false
 	if err != nil || !keeps {
 		return keys, err

@@ -19,5 +19,5 @@ func RecordInvitation(ctx context.Context, c config.Config, serial, user string)
 	}
 	//mutate:replace TestEachInvitationKeepsItsFirstUser +serial =>
 	//mutate:replace TestEachInvitationKeepsItsFirstUser +serial => +serial+user
-	return db.InitSetting(ctx, "invitation:"+serial, user)
+	return db.Settings.InitSetting(ctx, "invitation:"+serial, user)
 }

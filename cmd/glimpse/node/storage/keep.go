@@ -23,7 +23,7 @@ func KeepRules(c config.Config) map[string]keeping.StoreRules {
 
 // KeepRules returns the rules of the configuration together with those of the other nodes.
 func (a *Admin) KeepRules(ctx context.Context) (*keeping.RuleSet, error) {
-	records, err := a.DB.RuleRecords(ctx)
+	records, err := a.DB.Keeping.RuleRecords(ctx)
 	others := slices.DeleteFunc(records, func(r registry.RuleRecord) bool { return r.Node == a.owner.NodeID })
 	return keeping.NewRuleSet(a.Stores(), KeepRules(a.owner.Config), others), err
 }

@@ -6,14 +6,13 @@ import (
 
 	"glimpse/proxy/images/operations"
 	"glimpse/registry/image"
-	"glimpse/registry/sqlstore"
 )
 
 // A deleted image keeps its data for running guests, or for a restore. Such a kept image still needs its store.
 
 // GetAny returns an image that exists, or a kept one. A kept image looks active, and has DeletedAt.
 func (a *Admin) GetAny(ctx context.Context, id string) (image.Image, error) {
-	return sqlstore.WithKeptImages{DB: a.DB}.Get(ctx, id)
+	return a.DB.WithKeptImages().Get(ctx, id)
 }
 
 // ForEachAny is ForEachImage, followed by the kept images.
@@ -21,7 +20,7 @@ func (a *Admin) ForEachAny(ctx context.Context, fn func(image.Image) error) erro
 	if err := a.ForEachImage(ctx, fn); err != nil {
 		return err
 	}
-	locations, err := a.DB.KeptLocations(ctx, false)
+	locations, err := a.DB.Inventory.KeptLocations(ctx, false)
 	if err != nil {
 		return err
 	}

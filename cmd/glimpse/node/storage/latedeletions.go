@@ -39,7 +39,7 @@ func (s *Stores) extendNameRests(ctx context.Context, names []string) error {
 			continue
 		}
 		//mutate:false TestLateDeletionsBlockOnlyNamesOfGlance
-		if err := s.DB.ExtendNameRest(ctx, imageID); err != nil {
+		if err := s.DB.Uploads.ExtendNameRest(ctx, imageID); err != nil {
 			return err
 		}
 	}

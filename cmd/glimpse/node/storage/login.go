@@ -23,7 +23,7 @@ func CheckLogin(ctx context.Context, c config.Config, known ClusterSettings) err
 		return fmt.Errorf("registry.url: the new login does not work: %w", err)
 	}
 	defer db.Close()
-	secret, err := db.GetSetting(ctx, secretSetting)
+	secret, err := db.Settings.GetSetting(ctx, secretSetting)
 	if err != nil {
 		return fmt.Errorf("registry.url: the new login can't read the tables: %w", err)
 	}

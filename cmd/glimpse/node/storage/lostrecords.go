@@ -53,7 +53,7 @@ func WriteTrace(c config.Config, t sqlstore.Trace) error {
 // LacksRecords reports whether the records of the images are known to be gone. The caller's own queries report a
 // database that fails.
 func LacksRecords(ctx context.Context, c config.Config, db *sqlstore.DB) bool {
-	r, _ := db.CheckRecords(ctx, ReadTrace(c))
+	r, _ := db.Settings.CheckRecords(ctx, ReadTrace(c))
 	return r.AreGone
 }
 

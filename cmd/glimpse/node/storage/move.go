@@ -199,7 +199,7 @@ func (a *Admin) FinishMove(ctx context.Context, move Move) (waits bool, err erro
 			return false, err
 		}
 	}
-	owners, err := a.DB.ObjectOwners(ctx, []string{m.ID})
+	owners, err := a.DB.Inventory.ObjectOwners(ctx, []string{m.ID})
 	return err != nil || slices.ContainsFunc(owners.Uploads, func(up registry.ObjectUpload) bool {
 		// A conversion to a raw disk leaves the former file in the old store for some days.
 		return up.Pending && (up.Store == move.from || slices.ContainsFunc(old, up.Location().MayShareObject))

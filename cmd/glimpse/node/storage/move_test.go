@@ -27,12 +27,12 @@ func openForMove(t *testing.T, oldFolder, newFolder string) (*Admin, image.Image
 	})
 	a, err := s.openForCommand(s.Log)
 	testkit.Must(t, err)
-	m, err := db.Update(t.Context(), addOldImage(t, db, "old", oldFolder).ID, func(m *image.Image) error {
+	m, err := db.Images.Update(t.Context(), addOldImage(t, db, "old", oldFolder).ID, func(m *image.Image) error {
 		m.Locations = append(m.Locations, image.LocationIn("new", image.Secret("file://"+newFolder+"/"+m.ID)))
 		return nil
 	})
 	testkit.Must(t, err)
-	testkit.Must(t, db.RemoveNode(t.Context(), "n1", 1))
+	testkit.Must(t, db.Nodes.RemoveNode(t.Context(), "n1", 1))
 	return a, m
 }
 
@@ -89,7 +89,7 @@ func TestMoveReportsReplacedDataInOldStore(t *testing.T) {
 	a, m := openForMove(t, oldFolder, newFolder)
 	testkit.Must(t, os.WriteFile(filepath.Join(newFolder, m.ID), []byte("data"), 0o600))
 	replaced := image.Secret("file://" + oldFolder + "/" + m.ID + "-0123456789abcdef0123456789abcdef")
-	_, err := a.DB.ReleaseObject(t.Context(), m.ID, "old", "", replaced)
+	_, err := a.DB.Deletions.ReleaseObject(t.Context(), m.ID, "old", "", replaced)
 	testkit.Must(t, err)
 	move, err := a.BeginMove(t.Context(), m.ID, "old", "new", nil)
 	testkit.Must(t, err)
@@ -139,12 +139,12 @@ func TestMoveRefusesOneBucketWithTwoProtocols(t *testing.T) {
 	testkit.Must(t, err)
 	id := addOldImage(t, db, "old", "swift+config://ref1/images").ID
 	objects.Store(id, true)
-	_, err = db.Update(t.Context(), id, func(m *image.Image) error {
+	_, err = db.Images.Update(t.Context(), id, func(m *image.Image) error {
 		m.Locations = append(m.Locations, image.LocationIn("new", image.Secret("s3://"+host+"/images/"+id)))
 		return nil
 	})
 	testkit.Must(t, err)
-	testkit.Must(t, db.RemoveNode(t.Context(), "n1", 1))
+	testkit.Must(t, db.Nodes.RemoveNode(t.Context(), "n1", 1))
 	move, err := a.BeginMove(t.Context(), id, "old", "new", nil)
 	testkit.Must(t, err)
 	addReader(t, a)

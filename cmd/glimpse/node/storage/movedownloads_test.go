@@ -16,7 +16,7 @@ func TestMoveHashesCopiesThatAnotherServiceHasMade(t *testing.T) {
 	_, err := a.BeginMove(t.Context(), m.ID, "old", "new", nil)
 	testkit.Must(t, err)
 	for _, l := range m.Locations {
-		if _, hashed, err := a.DB.VerifiedContent(t.Context(), l.ID); !hashed || err != nil {
+		if _, hashed, err := a.DB.Hashes.VerifiedContent(t.Context(), l.ID); !hashed || err != nil {
 			t.Errorf("location %d has no hash: %v", l.ID, err)
 		}
 	}

@@ -33,7 +33,7 @@ func addOldImage(t *testing.T, db *sqlstore.DB, store, place string) image.Image
 		place = "file://" + place
 	}
 	m.Locations = []image.Location{image.LocationIn(store, image.Secret(place+"/"+m.ID))}
-	m, err := db.Create(t.Context(), m)
+	m, err := db.Images.Create(t.Context(), m)
 	testkit.Must(t, err)
 	return m
 }
@@ -59,9 +59,9 @@ func TestFileOfGlanceGoesOnTheNodeThatHasIt(t *testing.T) {
 func TestDeletionWaitsForNodeWithItsStoreID(t *testing.T) {
 	db, folder := openSitesDatabase(t), t.TempDir()
 	m := addOldImage(t, db, "old", folder)
-	testkit.Must(t, db.AdoptObject(t.Context(), m.ID, "old", "n2", m.Locations[0].URL))
+	testkit.Must(t, db.Deletions.AdoptObject(t.Context(), m.ID, "old", "n2", m.Locations[0].URL))
 	row := registry.NodeRow{ID: "n2", Stores: []string{"old"}, Epoch: 1, TTL: time.Hour}
-	testkit.Must(t, db.SaveHeartbeat(t.Context(), row))
+	testkit.Must(t, db.Nodes.SaveHeartbeat(t.Context(), row))
 	a := openWithFolder(t, db, "n1", config.Store{"path": folder, "shared": true})
 	testkit.Must(t, a.Deleter.Delete(t.Context(), m))
 	expectAfterReaper(t, a, m, true)

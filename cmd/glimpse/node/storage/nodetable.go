@@ -24,7 +24,7 @@ const nodeNameTimeout = time.Second
 func DescribeNode(ctx context.Context, db *sqlstore.DB, id string) string {
 	ctx, cancel := context.WithTimeout(ctx, nodeNameTimeout)
 	defer cancel()
-	if name, err := db.NodeName(ctx, id); err == nil && name != "" {
+	if name, err := db.Nodes.NodeName(ctx, id); err == nil && name != "" {
 		return name + " (" + id + ")"
 	}
 	return id

@@ -49,7 +49,7 @@ func (r replies) nodesWith(is func(answer) bool) []string {
 
 // runningNodes adds the node of the command's own data folder, in case the database has lost sight of it.
 func (a *Admin) runningNodes(ctx context.Context) ([]registry.NodeRow, error) {
-	nodes, err := a.DB.RunningNodes(ctx)
+	nodes, err := a.DB.Questions.RunningNodes(ctx)
 	isOwn := func(n registry.NodeRow) bool { return n.ID == a.owner.NodeID }
 	if !slices.ContainsFunc(nodes, isOwn) && datadir.IsLocked(a.owner.Config.DataDir) {
 		nodes = append(nodes, registry.NodeRow{ID: a.owner.NodeID, Role: a.owner.Config.Node.Role})
@@ -67,14 +67,14 @@ func (a *Admin) ask(ctx context.Context, q question, needsOne bool) (r replies, 
 	if err != nil {
 		return r, err
 	}
-	id, err := a.DB.Ask(ctx, string(text))
+	id, err := a.DB.Questions.Ask(ctx, string(text))
 	if err != nil {
 		return r, err
 	}
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), noticeTime)
 		defer cancel()
-		_ = a.DB.EndQuestion(ctx, id) // the nodes remove an expired question
+		_ = a.DB.Questions.EndQuestion(ctx, id) // the nodes remove an expired question
 	}()
 	defer a.announceQuestion(ctx)()
 	for began := time.Now(); ; {
@@ -119,7 +119,7 @@ func (a *Admin) readReplies(ctx context.Context, question string, isLate bool) (
 	if err != nil {
 		return r, false, err
 	}
-	texts, err := a.DB.Answers(ctx, question)
+	texts, err := a.DB.Questions.Answers(ctx, question)
 	r.answers = map[string]answer{}
 	for node, text := range texts {
 		var one answer
@@ -179,11 +179,11 @@ func (a *Admin) checkReplies(ctx context.Context, store string, r replies, needs
 // findListsWithout returns the nodes of a cluster whose heartbeats lack a store. That also covers hypervisors and
 // earlier versions. All nodes know the store of a zone from its record.
 func (a *Admin) findListsWithout(ctx context.Context, store string) (ids []string, err error) {
-	records, err := a.DB.StoreRecords(ctx)
+	records, err := a.DB.Nodes.StoreRecords(ctx)
 	if err != nil || slices.ContainsFunc(records, func(r registry.StoreRecord) bool { return r.Store == store }) {
 		return nil, err
 	}
-	nodes, err := a.DB.LiveNodes(ctx)
+	nodes, err := a.DB.Nodes.LiveNodes(ctx)
 	for _, n := range nodes {
 		if !slices.Contains(n.Stores, store) {
 			ids = append(ids, n.ID)

@@ -30,7 +30,7 @@ func addNode(t *testing.T, a *Admin, row registry.NodeRow, stores map[string]con
 		var answering sync.WaitGroup
 		answering.Go(func() {
 			for ctx := t.Context(); pause.For(ctx, 20*time.Millisecond) == nil; {
-				taken, _ := a.DB.TakeQuestions(context.WithoutCancel(ctx), row.ID)
+				taken, _ := a.DB.Questions.TakeQuestions(context.WithoutCancel(ctx), row.ID)
 				for id, text := range taken {
 					_ = n.answerCommand(ctx, id, text)
 				}
@@ -40,7 +40,7 @@ func addNode(t *testing.T, a *Admin, row registry.NodeRow, stores map[string]con
 		row.Stores = slices.Collect(maps.Keys(stores))
 	}
 	row.Epoch, row.TTL = 1, time.Hour
-	testkit.Must(t, a.DB.SaveHeartbeat(t.Context(), row))
+	testkit.Must(t, a.DB.Nodes.SaveHeartbeat(t.Context(), row))
 }
 
 func TestMoveNeedsReadOfRunningNode(t *testing.T) {
@@ -98,18 +98,18 @@ func TestNodeAnswersFurtherQuestionsWithoutAttend(t *testing.T) {
 	alertTime = time.Hour
 	a, _ := openForMove(t, t.TempDir(), t.TempDir())
 	ctx := t.Context()
-	testkit.Must(t, a.DB.Join(ctx, a.owner.NodeID))
+	testkit.Must(t, a.DB.Owners.Join(ctx, a.owner.NodeID))
 	var answering sync.WaitGroup
 	answering.Go(func() { a.answerCommands(ctx) })
 	t.Cleanup(answering.Wait)
 	for i := range 3 {
-		id, err := a.DB.Ask(ctx, `{"Store":"new"}`)
+		id, err := a.DB.Questions.Ask(ctx, `{"Store":"new"}`)
 		testkit.Must(t, err)
 		if i == 0 {
-			_ = a.DB.Attend(ctx) // the result is about deletions
+			_ = a.DB.Owners.Attend(ctx) // the result is about deletions
 		}
 		testkit.WaitUntil(t, "the node answers", func() bool {
-			answers, _ := a.DB.Answers(ctx, id)
+			answers, _ := a.DB.Questions.Answers(ctx, id)
 			return answers[a.owner.NodeID] != ""
 		})
 	}
@@ -119,7 +119,7 @@ func TestSingleNodeAnswersAnnouncedQuestionWithoutAttend(t *testing.T) {
 	a, _ := openForMove(t, t.TempDir(), t.TempDir())
 	ops := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == opsapi.QuestionsPath {
-			a.DB.NoteQuestion()
+			a.DB.Questions.NoteQuestion()
 		}
 	}))
 	defer ops.Close()

@@ -39,7 +39,7 @@ func (a *Admin) FindPossibleCopies(ctx context.Context) (map[string][]image.Loca
 // Reattach gives an image the first of the objects that has the hash in its record, and returns the store of this object.
 // It removes the locations whose stores say that their objects are missing. It deletes no data.
 func (a *Admin) Reattach(ctx context.Context, imageID string, objects []image.Location, dryRun bool) (string, error) {
-	m, err := a.DB.Get(registry.WithCurrentFacts(ctx), imageID)
+	m, err := a.DB.Images.Get(registry.WithCurrentFacts(ctx), imageID)
 	if image.KindOf(err) == image.NotFound {
 		return "", errors.New("the image is deleted: run glimpse image restore first, if you need it")
 	} else if err != nil {
@@ -66,7 +66,7 @@ func (a *Admin) Reattach(ctx context.Context, imageID string, objects []image.Lo
 		if st.Unshared {
 			holder = a.owner.NodeID
 		}
-		return st.ID, a.DB.AttachObject(ctx, m, l, registry.Pin{Size: info.Size, Validator: info.Validator}, holder, missing)
+		return st.ID, a.DB.Uploads.AttachObject(ctx, m, l, registry.Pin{Size: info.Size, Validator: info.Validator}, holder, missing)
 	}
 	return "", errors.Join(errs...)
 }

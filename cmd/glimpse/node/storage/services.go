@@ -8,7 +8,6 @@ import (
 	"glimpse/proxy/images/hashing"
 	"glimpse/proxy/images/operations"
 	"glimpse/proxy/images/origin"
-	"glimpse/registry/sqlstore"
 )
 
 // OpenOrigin returns the reader of the stores, which the caller closes. OpenOrigin sets the fields that are the same for nodes
@@ -23,7 +22,7 @@ func (s *Stores) OpenOrigin(c origin.Config) *origin.Parts {
 	//mutate:replace cmd/glimpse/node.TestCacheShareSelectsImagesWithCommonData s.Config.Cache.Share => "verified"
 	c.Share = s.Config.Cache.Share
 	if s.DB != nil {
-		c.Locations = s.DB
+		c.Locations = s.DB.Inventory
 	}
 	s.source.Store(origin.New(c))
 	return s.source.Load()
@@ -67,7 +66,7 @@ func (s *Stores) OpenOperations(c operations.Config) (*operations.Set, *Admin, e
 		s.Background(a.answerCommands)
 	}
 	if s.DB != nil {
-		s.Background(func(ctx context.Context) { set.Deleter.RunDeletionSeries(ctx, s.DB) })
+		s.Background(func(ctx context.Context) { set.Deleter.RunDeletionSeries(ctx, s.DB.Keeping) })
 	}
 	return set, a, nil
 }
@@ -75,18 +74,18 @@ func (s *Stores) OpenOperations(c operations.Config) (*operations.Set, *Admin, e
 // openForCommand opens both services without the parts of a node. leftData receives only the errors that the operations
 // log. These errors name data that stays in its store, and no result of a command shows such data.
 func (s *Stores) openForCommand(leftData *slog.Logger) (*Admin, error) {
-	source := s.OpenOrigin(origin.Config{Registry: s.DB, Images: s.DB})
+	source := s.OpenOrigin(origin.Config{Registry: s.DB.Registry, Images: s.DB.Images})
 	s.OnClose(source.Close)
 	source.Reader.SetBuffers(origin.NewCommandMemory(s.Settings.Geometry.ChunkSize))
 	//mutate:replace cmd/glimpse/commands.TestCommandsWarnOfDataThatStaysInItsStore leftData.Handler() => slog.DiscardHandler
 	log := slog.New(onlyErrors{leftData.Handler()})
 	c := operations.Config{HashLimit: hashing.NewLimit(runtime.GOMAXPROCS(0)), Log: log}
-	c.Registry = sqlstore.WithKeptImages{DB: s.DB}
+	c.Registry = s.DB.WithKeptImages()
 	withKept, _, err := s.OpenOperations(c)
 	if err != nil {
 		return nil, err
 	}
-	c.Registry = s.DB
+	c.Registry = s.DB.Registry
 	_, a, err := s.OpenOperations(c)
 	if err == nil {
 		a.withKept = withKept

@@ -137,14 +137,14 @@ func (d *storeDirectory) exchange(ctx context.Context, age time.Duration) error 
 		return nil
 	}
 	defer func() { d.readAt = time.Now() }()
-	records, err := d.owner.Saved.Remember("stores", func() ([]registry.StoreRecord, error) { return d.owner.DB.StoreRecords(ctx) })
+	records, err := d.owner.Saved.Remember("stores", func() ([]registry.StoreRecord, error) { return d.owner.DB.Nodes.StoreRecords(ctx) })
 	if err != nil {
 		return err
 	}
 	d.apply(records)
 	//mutate:false TestMembersKeepTheirZonedStoresRecorded
 	if own := d.own.Load(); own != nil && !slices.Equal(*own, recordsOf(d.owner.NodeID, records)) {
-		return d.owner.DB.RecordStores(ctx, d.owner.NodeID, *own)
+		return d.owner.DB.Nodes.RecordStores(ctx, d.owner.NodeID, *own)
 	}
 	return nil
 }
@@ -245,14 +245,14 @@ func (a *Admin) ForgetStore(ctx context.Context, id string, force bool) error {
 			return err
 		}
 	}
-	return a.DB.ForgetStore(ctx, id)
+	return a.DB.Nodes.ForgetStore(ctx, id)
 }
 
 // checkUnneeded reads all locations, because some name no store in their metadata.
 func (a *Admin) checkUnneeded(ctx context.Context, store string) (refusal error) {
 	const batch = 500
 	for after := int64(0); ; {
-		page, err := a.DB.LocationsAfter(ctx, after, batch)
+		page, err := a.DB.Inventory.LocationsAfter(ctx, after, batch)
 		if err != nil {
 			return err
 		}

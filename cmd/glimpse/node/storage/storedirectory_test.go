@@ -49,7 +49,7 @@ func announceSite(t *testing.T, db *sqlstore.DB, zone string, stores map[string]
 	s, err := Open(t.Context(), p)
 	testkit.Must(t, err)
 	testkit.Must(t, s.Announce(t.Context(), 1))
-	testkit.Must(t, db.SaveHeartbeat(t.Context(), registry.NodeRow{ID: zone, Zone: zone, Epoch: 1, TTL: time.Hour}))
+	testkit.Must(t, db.Nodes.SaveHeartbeat(t.Context(), registry.NodeRow{ID: zone, Zone: zone, Epoch: 1, TTL: time.Hour}))
 	return s
 }
 
@@ -67,7 +67,7 @@ func TestNodeFindsStoresThatOthersRecord(t *testing.T) {
 	if stores.Owner("s3://127.0.0.1:1/bucket-az2/x") != st {
 		t.Error("the URL alone does not lead to the same store")
 	}
-	records, err := db.StoreRecords(t.Context())
+	records, err := db.Nodes.StoreRecords(t.Context())
 	if testkit.Must(t, err); len(records) != 2 || strings.Contains(records[0].Description, "sesame") {
 		t.Errorf("%+v", records)
 	}
@@ -98,19 +98,19 @@ func TestStoreWithCopiesIsForgottenOnlyByForce(t *testing.T) {
 	db := openSitesDatabase(t)
 	announceSite(t, db, "az1", map[string]config.Store{"az1": zonedBucket("az1", 0)})
 	s := announceSite(t, db, "az0", nil)
-	testkit.Must(t, db.RemoveNode(t.Context(), "az1", 1))
-	m := origintest.Queue(t, db, func(m *image.Image) { m.Locations = []image.Location{origintest.Location("az1", m.ID)} })
-	if missing, err := diagnosis.FindMissingStores(t.Context(), s.Config, db); err != nil || len(missing) > 0 {
+	testkit.Must(t, db.Nodes.RemoveNode(t.Context(), "az1", 1))
+	m := origintest.Queue(t, db.Images, func(m *image.Image) { m.Locations = []image.Location{origintest.Location("az1", m.ID)} })
+	missing, err := diagnosis.FindMissingStores(t.Context(), s.Config, db.Inventory, db.Nodes)
+	if err != nil || len(missing) > 0 {
 		t.Errorf("missing: %v, %v", missing, err)
 	}
-	var err error
-	s.Settings, err = LoadClusterSettings(t.Context(), db)
+	s.Settings, err = LoadClusterSettings(t.Context(), db.Settings)
 	testkit.Must(t, err)
 	admin, err := s.openForCommand(s.Log)
 	testkit.Must(t, err)
 	refuses := func(reason string, change func(*image.Image)) {
 		t.Helper()
-		_, err := db.Update(t.Context(), m.ID, func(m *image.Image) error { change(m); return nil })
+		_, err := db.Images.Update(t.Context(), m.ID, func(m *image.Image) error { change(m); return nil })
 		testkit.Must(t, err)
 		if err := admin.ForgetStore(t.Context(), "az1", false); image.KindOf(err) != image.Conflict || !strings.Contains(err.Error(), reason) {
 			t.Fatalf("want %q, got %v", reason, err)

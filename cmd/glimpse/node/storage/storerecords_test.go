@@ -30,7 +30,7 @@ func TestMembersKeepTheirZonedStoresRecorded(t *testing.T) {
 	s := announceSite(t, db, "az1", map[string]config.Store{"az1": zonedBucket("az1", 0), "az2": zonedBucket("az2", 0), "plain": plain})
 	expectRecords := func(want int) {
 		t.Helper()
-		records, err := db.StoreRecords(t.Context())
+		records, err := db.Nodes.StoreRecords(t.Context())
 		if err != nil || len(records) != want {
 			t.Fatalf("want %d records, got %+v, %v", want, records, err)
 		}
@@ -42,7 +42,7 @@ func TestMembersKeepTheirZonedStoresRecorded(t *testing.T) {
 	}
 	expectRecords(2)
 
-	testkit.Must(t, db.RecordStores(t.Context(), "az1", nil)) // as after a restore of the database
+	testkit.Must(t, db.Nodes.RecordStores(t.Context(), "az1", nil)) // as after a restore of the database
 	expectRecords(0)
 	testkit.Must(t, s.Refresh(t.Context()))
 	expectRecords(2)

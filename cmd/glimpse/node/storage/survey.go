@@ -17,7 +17,7 @@ import (
 
 // Survey is consistency.Survey for a running node.
 func (a *Admin) Survey(ctx context.Context) (consistency.Places, error) {
-	return consistency.Survey{Registry: a.DB, Stores: a.Stores(), IsNear: a.Resolver.IsNear}.Run(ctx)
+	return consistency.Survey{Registry: a.DB.Inventory, Stores: a.Stores(), IsNear: a.Resolver.IsNear}.Run(ctx)
 }
 
 // SurveyAlone is consistency.Survey without a node. It changes nothing, and needs only the tables of Glance.
@@ -40,5 +40,5 @@ func SurveyAlone(ctx context.Context, c config.Config, db *sqlstore.DB) (_ consi
 	}
 	s.learnFSIDs(ctx)
 	_ = s.openDirectory(ctx) // before the first start, the table is missing
-	return consistency.Survey{Registry: db, Stores: s.index}.Run(ctx)
+	return consistency.Survey{Registry: db.Inventory, Stores: s.index}.Run(ctx)
 }

@@ -38,21 +38,20 @@ const (
 	MaxMetadataTexts = 100
 )
 
-// StoreRegistry knows the stores that images use, and those that other nodes have described.
-type StoreRegistry interface {
+// Inventory knows the stores that images use.
+type Inventory interface {
 	registry.Locations
 	registry.Consistency
-	StoreRecords(ctx context.Context) ([]registry.StoreRecord, error)
 }
 
 // LogMissingStores logs the stores that images use and the configuration lacks. The search can take long.
-func LogMissingStores(ctx context.Context, c config.Config, r StoreRegistry, log *slog.Logger) {
+func LogMissingStores(ctx context.Context, c config.Config, r Inventory, zoned registry.ZonedStores, log *slog.Logger) {
 	if c.API.SingleStore || c.Node.Role == "client" { // no store ids, or too many nodes for a search in all locations
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, missingStoresTimeout)
 	defer cancel()
-	missing, err := FindMissingStores(ctx, c, r)
+	missing, err := FindMissingStores(ctx, c, r, zoned)
 	switch {
 	case ctx.Err() != nil: // the node stops, or the database is slow; each download also logs a missing store
 	case err != nil:
@@ -65,12 +64,14 @@ func LogMissingStores(ctx context.Context, c config.Config, r StoreRegistry, log
 
 // FindMissingStores returns the ids of the stores that images use and the configuration lacks. It omits former ids of
 // its stores, and the stores that this node can use through the nodes of their zones.
-func FindMissingStores(ctx context.Context, c config.Config, r StoreRegistry) ([]string, error) {
+func FindMissingStores(
+	ctx context.Context, c config.Config, r Inventory, zoned registry.ZonedStores,
+) ([]string, error) {
 	used, err := r.LocationStores(ctx, MaxMetadataTexts)
 	used = slices.DeleteFunc(used, func(id string) bool { return c.Stores[id] != nil })
 	if err == nil && len(used) > 0 && c.IsClustered() {
 		var records []registry.StoreRecord
-		records, err = r.StoreRecords(ctx)
+		records, err = zoned.StoreRecords(ctx)
 		used = slices.DeleteFunc(used, func(id string) bool {
 			return slices.ContainsFunc(records, func(r registry.StoreRecord) bool { return r.Store == id })
 		})

@@ -24,13 +24,13 @@ func TestMissingStoresAreLogged(t *testing.T) {
 	}
 	c := config.Default()
 	var log bytes.Buffer
-	LogMissingStores(t.Context(), c, r, slog.New(slog.NewTextHandler(&log, nil)))
+	LogMissingStores(t.Context(), c, r, r, slog.New(slog.NewTextHandler(&log, nil)))
 	if !strings.Contains(log.String(), `missing="[Cellar attic]" configured=[main]`) {
 		t.Error(log.String())
 	}
 	log.Reset()
 	c.Stores["attic"], c.Stores["Cellar"] = config.Store{"type": "file"}, config.Store{"type": "file"}
-	if LogMissingStores(t.Context(), c, r, slog.New(slog.NewTextHandler(&log, nil))); log.Len() > 0 {
+	if LogMissingStores(t.Context(), c, r, r, slog.New(slog.NewTextHandler(&log, nil))); log.Len() > 0 {
 		t.Errorf("although nothing is missing: %s", log.String())
 	}
 }

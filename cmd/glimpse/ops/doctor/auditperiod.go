@@ -23,8 +23,8 @@ func describeAuditPeriod(ctx context.Context, c config.Config, db *sqlstore.DB) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchTime/4)
 	defer cancel()
-	nodes, nodesErr := db.LiveNodes(ctx)
-	load, err := db.MeasureAudits(ctx, period+max(period/10, day))
+	nodes, nodesErr := db.Nodes.LiveNodes(ctx)
+	load, err := db.Audits.MeasureAudits(ctx, period+max(period/10, day))
 	if err = cmp.Or(nodesErr, err); err != nil {
 		return fmt.Sprintf("the real period of the audits was not computed (%v)", err)
 	}

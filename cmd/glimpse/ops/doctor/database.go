@@ -35,7 +35,7 @@ func checkAccess(ctx context.Context, c config.Config, db *sqlstore.DB, tryWrite
 	case !tryWrites && access.ConnectionLimit > 0:
 		r.Skip("whether the database of a trial accepts writes, while the node does not run")
 	}
-	nodes, err := db.LiveNodes(ctx)
+	nodes, err := db.Nodes.LiveNodes(ctx)
 	if err == nil {
 		findLowConnectionLimit(access, nodes, c.Registry.MaxOpenConns, r)
 	}
@@ -49,7 +49,7 @@ func findStuckImages(ctx context.Context, c config.Config, db *sqlstore.DB, r *R
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchTime/4)
 	defer cancel()
-	switch ids, err := db.StuckImages(ctx, 1); {
+	switch ids, err := db.Inventory.StuckImages(ctx, 1); {
 	case err != nil:
 		r.Skip("whether images have been saving for days; glimpse db check lists them")
 	case len(ids) > 0:

@@ -44,7 +44,7 @@ func findDoubts(all []registry.DoubtfulDeletion, r *Report) {
 
 // noteWaitingDeletions names the deletions that would run as soon as the id of their store is writable again.
 func noteWaitingDeletions(ctx context.Context, c config.Config, db *sqlstore.DB, r *Report) {
-	counts, err := db.WaitingDeletions(ctx)
+	counts, err := db.Deletions.WaitingDeletions(ctx)
 	if err != nil {
 		r.Skip("whether deletions wait for a read-only store")
 	}
@@ -59,7 +59,7 @@ func noteWaitingDeletions(ctx context.Context, c config.Config, db *sqlstore.DB,
 
 // noteUnfoundFiles names the deletions that no node takes. That is no fault: the node with the file may be stopped.
 func noteUnfoundFiles(ctx context.Context, db *sqlstore.DB, r *Report) {
-	all, err := db.UnfoundFiles(ctx)
+	all, err := db.Deletions.UnfoundFiles(ctx)
 	if err != nil {
 		r.Skip("whether deletions wait for lost files")
 	}

@@ -45,7 +45,7 @@ func checkLocationQuota(ctx context.Context, c config.Config, db *sqlstore.DB, l
 	var records []registry.StoreRecord
 	var err error
 	if db != nil {
-		records, err = db.StoreRecords(ctx)
+		records, err = db.Nodes.StoreRecords(ctx)
 	}
 	switch stores := countSiteStores(c, records); {
 	case stores > quota:

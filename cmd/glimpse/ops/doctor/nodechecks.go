@@ -276,14 +276,14 @@ func (t *ServiceTests) addTo(r *Report) {
 // checkRecords also finds a node that has forgotten its cluster. Members compare the table of nodes with the gossip themselves.
 func (n Node) checkRecords(ctx context.Context, r *Report) error {
 	// The status also knows the losses that only a trace of the node shows.
-	if records, err := n.DB.CheckRecords(ctx, sqlstore.Trace{}); err == nil && (records.AreGone || !records.HasTables) {
+	if records, err := n.DB.Settings.CheckRecords(ctx, sqlstore.Trace{}); err == nil && (records.AreGone || !records.HasTables) {
 		r.Add(diagnosis.LostRecords)
 		return nil
 	}
 	if err := checkAccess(ctx, n.Config, n.DB, true, r); err != nil {
 		return err
 	}
-	rows, err := n.DB.LiveNodes(ctx)
+	rows, err := n.DB.Nodes.LiveNodes(ctx)
 	if err != nil {
 		return err
 	}
@@ -310,7 +310,7 @@ const (
 
 // checkLocations finds locations that this node can't decrypt, and a quota that allows too few locations.
 func checkLocations(ctx context.Context, c config.Config, db *sqlstore.DB, r *Report) error {
-	urls, err := db.LocationURLs(ctx, []string{""}, "", sampledURLs)
+	urls, err := db.Inventory.LocationURLs(ctx, []string{""}, "", sampledURLs)
 	if err != nil {
 		return err
 	}

@@ -72,7 +72,7 @@ func (n Node) noteHeldImages(ctx context.Context, r *Report) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchTime/4)
 	defer cancel()
-	held, err := n.DB.KeptLocations(ctx, true)
+	held, err := n.DB.Inventory.KeptLocations(ctx, true)
 	if err != nil {
 		r.Skip("whether guests use deleted images")
 	}

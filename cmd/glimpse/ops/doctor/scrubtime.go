@@ -20,7 +20,7 @@ func describeScrubbing(ctx context.Context, c config.Config, db *sqlstore.DB) (n
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchTime/4)
 	defer cancel()
-	all, due, err := db.CountPendingDeletes(ctx, c.API.ScrubTime)
+	all, due, err := db.Deletions.CountPendingDeletes(ctx, c.API.ScrubTime)
 	count := fmt.Sprintf("%d of %d restorable images are already due after api.scrub_time", due, all)
 	switch {
 	case err != nil:

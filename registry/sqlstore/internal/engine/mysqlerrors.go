@@ -36,8 +36,7 @@ func isAbortedCommit(e *mysql.MySQLError) bool {
 // outsideGroup are the errors of a server that can't work with its Galera cluster (1047) or with its replication group.
 var outsideGroup = []uint16{1047, 3783, 3796, 3797, 3798, 3799}
 
-// refusedLater are refusals of the account that a statement can get in an open session: its rights or its database
-// have gone, its password has expired, or a proxy has logged in only now. Refused connections need no such list.
+// refusedLater are the refusals of the account that a statement can get in an open session.
 var refusedLater = []uint16{1044, 1045, 1049, 1820}
 
 // classifyMySQLError classifies the error numbers of MySQL, MariaDB, Percona's servers and the proxies in front of them. An error

@@ -36,7 +36,7 @@ func TestBinaryLogOfStatementsIsNamed(t *testing.T) {
 		dbtest.ExecAll(t, admin.Pool, "SET GLOBAL binlog_format = "+format)
 		db, err := sqlstore.Open(t.Context(), c)
 		testkit.Must(t, err)
-		_, ofWrite := db.Create(t.Context(), dbtest.NewQueuedImage())
+		_, ofWrite := db.Images.Create(t.Context(), dbtest.NewQueuedImage())
 		for _, err := range []error{db.CheckBinaryLog(t.Context()), ofWrite} {
 			if (err != nil) != isRefused || strings.Contains(fmt.Sprint(err), "binlog_format = ROW") != isRefused {
 				t.Errorf("%s: %v", format, err)

@@ -1,6 +1,6 @@
 //go:build servers
 
-package sqlstore
+package urlcipher
 
 import (
 	"bytes"
@@ -44,13 +44,13 @@ for line in sys.stdin:
 // Glance and Glimpse must decrypt each other's URLs, with keys of every length.
 func TestURLCipherIsCompatibleWithGlance(t *testing.T) {
 	for _, k := range []string{dbtest.Key[:16], dbtest.Key[:24], dbtest.Key, strings.Repeat("ß", 8)} {
-		u, err := newURLCipher(k)
+		u, err := New(k)
 		testkit.Must(t, err)
 		var plain, ours []string
 		for _, url := range someURLs {
-			text, err := u.encrypt(url)
+			text, err := u.Encrypt(url)
 			testkit.Must(t, err)
-			if got := u.decrypt(text); got != url {
+			if got := u.Decrypt(text); got != url {
 				t.Errorf("a URL of %d bytes is decrypted to another one", len(url))
 			}
 			if got, want := len(text), base64.URLEncoding.EncodedLen(encryptedSize(len(url))); got != want {
@@ -64,7 +64,7 @@ func TestURLCipherIsCompatibleWithGlance(t *testing.T) {
 			}
 		}
 		for i, theirs := range glanceCrypt(t, "urlsafe_encrypt", k, plain) {
-			if got := u.decrypt(theirs); got != someURLs[i] {
+			if got := u.Decrypt(theirs); got != someURLs[i] {
 				t.Errorf("%q of Glance's is read as %q", plain[i], got.Reveal())
 			}
 		}

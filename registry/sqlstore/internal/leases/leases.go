@@ -1,4 +1,5 @@
-package sqlstore
+// Package leases decides which node runs a periodic service, and refuses the writes of a node that has lost its lease.
+package leases
 
 import (
 	"context"
@@ -12,15 +13,30 @@ import (
 // maxServiceError is the length of the column error.
 const maxServiceError = 1000
 
-// checkServiceLease returns registry.ErrLeaseLost if there is a newer lease than that of the context. It changes the row,
+// Leases implements registry.ServiceLeases.
+type Leases struct {
+	pool    *engine.Pool
+	dialect engine.Dialect // of pool
+	write   Write
+}
+
+// Write runs a transaction.
+type Write func(ctx context.Context, op string, fn func(*engine.Tx) error) error
+
+// New returns the leases in a database. Their changes use write.
+func New(pool *engine.Pool, write Write) *Leases {
+	return &Leases{pool: pool, dialect: pool.Dialect, write: write}
+}
+
+// Check returns registry.ErrLeaseLost if there is a newer lease than that of the context. It changes the row,
 // because Galera detects only conflicts between writes.
-func (w *writer) checkServiceLease() error {
+func Check(w *engine.Tx) error {
 	l, ok := registry.ServiceLeaseOf(w.Ctx)
 	if !ok {
 		return nil
 	}
 	n := w.Exec("UPDATE glimpse_services SET used = used + 1 WHERE name = ? AND fence = ?", l.Service, l.Fence)
-	//mutate:replace TestConformance/sqlite/services n == 0 => n < 0
+	//mutate:replace registry/sqlstore.TestConformance/sqlite/services n == 0 => n < 0
 	if w.Err() == nil && n == 0 {
 		return engine.CallbackError{Err: registry.ErrLeaseLost}
 	}
@@ -28,7 +44,7 @@ func (w *writer) checkServiceLease() error {
 }
 
 // ClaimService returns a lease if the service is due.
-func (db *DB) ClaimService(ctx context.Context, name, node string, hold time.Duration, now bool) (l registry.ServiceLease, ok bool, err error) {
+func (db *Leases) ClaimService(ctx context.Context, name, node string, hold time.Duration, now bool) (l registry.ServiceLease, ok bool, err error) {
 	// All nodes try this often. Most attempts come too early, and only read.
 	s, err := db.ServiceState(ctx, name)
 	if err != nil || s.Paused || s.Running || !now && time.Until(s.NextRun) > 0 {
@@ -38,7 +54,7 @@ func (db *DB) ClaimService(ctx context.Context, name, node string, hold time.Dur
 	if now {
 		due = ""
 	}
-	err = db.write(ctx, "claim service", func(w *writer) error {
+	err = db.write(ctx, "claim service", func(w *engine.Tx) error {
 		w.Exec(db.dialect.InsertIgnore()+" glimpse_services (name) VALUES (?)", name)
 		ok = w.Exec("UPDATE glimpse_services SET fence = fence + 1, node = ?, lease_until = "+db.dialect.CurrentTime()+" + ?"+
 			" WHERE name = ? AND paused = 0 AND lease_until <= "+db.dialect.CurrentTime()+due, node, hold.Microseconds(), name) > 0
@@ -49,22 +65,30 @@ func (db *DB) ClaimService(ctx context.Context, name, node string, hold time.Dur
 }
 
 // RenewService extends the lease.
-func (db *DB) RenewService(ctx context.Context, l registry.ServiceLease, hold time.Duration) (held bool, err error) {
-	n, err := db.runStatement(ctx, "renew service", "UPDATE glimpse_services SET lease_until = "+db.dialect.CurrentTime()+" + ? WHERE name = ? AND fence = ? AND paused = 0", hold.Microseconds(), l.Service, l.Fence)
-	return n > 0, err
+func (db *Leases) RenewService(ctx context.Context, l registry.ServiceLease, hold time.Duration) (held bool, err error) {
+	err = db.write(ctx, "renew service", func(w *engine.Tx) error {
+		held = w.Exec("UPDATE glimpse_services SET lease_until = "+db.dialect.CurrentTime()+" + ?"+
+			" WHERE name = ? AND fence = ? AND paused = 0", hold.Microseconds(), l.Service, l.Fence) > 0
+		return nil
+	})
+	return held && err == nil, err
 }
 
 // FinishService ends the lease and stores the result.
-func (db *DB) FinishService(ctx context.Context, l registry.ServiceLease, r registry.ServiceResult, wait time.Duration) error {
+func (db *Leases) FinishService(ctx context.Context, l registry.ServiceLease, r registry.ServiceResult, wait time.Duration) error {
 	now := db.dialect.CurrentTime()
-	_, err := db.runStatement(ctx, "finish service", "UPDATE glimpse_services SET lease_until = 0, ended = "+now+", due = "+now+" + ?, took = ?, seen = ?, done = ?, kept = ?, error = ? WHERE name = ? AND fence = ?",
-		wait.Microseconds(), r.Took.Microseconds(), r.Report.Seen, r.Report.Done, r.Report.Kept, storableText(r.Error, maxServiceError), l.Service, l.Fence)
-	return err
+	return db.write(ctx, "finish service", func(w *engine.Tx) error {
+		w.Exec("UPDATE glimpse_services SET lease_until = 0, ended = "+now+", due = "+now+" + ?, took = ?,"+
+			" seen = ?, done = ?, kept = ?, error = ? WHERE name = ? AND fence = ?",
+			wait.Microseconds(), r.Took.Microseconds(), r.Report.Seen, r.Report.Done, r.Report.Kept,
+			storableText(r.Error, maxServiceError), l.Service, l.Fence)
+		return nil
+	})
 }
 
 // PauseService pauses or resumes the service on all nodes.
-func (db *DB) PauseService(ctx context.Context, name string, paused bool) error {
-	return db.write(ctx, "pause service", func(w *writer) error {
+func (db *Leases) PauseService(ctx context.Context, name string, paused bool) error {
+	return db.write(ctx, "pause service", func(w *engine.Tx) error {
 		w.Exec(db.dialect.InsertIgnore()+" glimpse_services (name) VALUES (?)", name)
 		w.Exec("UPDATE glimpse_services SET paused = ? WHERE name = ?", paused, name)
 		return nil
@@ -72,7 +96,7 @@ func (db *DB) PauseService(ctx context.Context, name string, paused bool) error 
 }
 
 // ServiceState returns the state of the service.
-func (db *DB) ServiceState(ctx context.Context, name string) (s registry.ServiceState, err error) {
+func (db *Leases) ServiceState(ctx context.Context, name string) (s registry.ServiceState, err error) {
 	defer db.pool.Observe("service state")()
 	now := db.dialect.CurrentTime()
 	c, err := engine.QueryRow(ctx, db.pool, "SELECT node, paused, lease_until > "+now+", due - "+now+", ended, "+now+" - ended, took, seen, done, kept, error FROM glimpse_services WHERE name = ?", name)

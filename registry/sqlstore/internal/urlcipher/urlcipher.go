@@ -1,4 +1,5 @@
-package sqlstore
+// Package urlcipher encrypts the URLs of locations for the database, in the format of Glance.
+package urlcipher
 
 import (
 	"bytes"
@@ -17,24 +18,28 @@ import (
 // maxURLBytes is the capacity of a column for URLs.
 const maxURLBytes = 65535
 
-// urlCipher has the format of Glance's metadata_encryption_key: AES in CBC mode with a random initialization vector,
+// Cipher has the format of Glance's metadata_encryption_key: AES in CBC mode with a random initialization vector,
 // in URL-safe base64. The zero value leaves URLs unchanged.
-type urlCipher struct{ block cipher.Block }
+type Cipher struct{ block cipher.Block }
 
-func newURLCipher(key string) (urlCipher, error) {
+// New returns the cipher for a key of 16, 24 or 32 bytes. The key "" turns the encryption off.
+func New(key string) (Cipher, error) {
 	if key == "" {
-		return urlCipher{}, nil
+		return Cipher{}, nil
 	}
 	b, err := aes.NewCipher([]byte(key))
 	if err != nil {
-		return urlCipher{}, fmt.Errorf("sqlstore: the metadata encryption key has %d bytes, it must have 16, 24 or 32", len(key))
+		return Cipher{}, fmt.Errorf("sqlstore: the metadata encryption key has %d bytes, it must have 16, 24 or 32", len(key))
 	}
-	return urlCipher{b}, nil
+	return Cipher{b}, nil
 }
 
-// encrypt returns the text for the database. An empty URL stays empty.
-func (u urlCipher) encrypt(url image.Secret) (string, error) {
-	//mutate:true TestURLsAreStoredEncrypted
+// HasKey reports whether Encrypt changes URLs.
+func (u Cipher) HasKey() bool { return u.block != nil }
+
+// Encrypt returns the text for the database. An empty URL stays empty.
+func (u Cipher) Encrypt(url image.Secret) (string, error) {
+	//mutate:true registry/sqlstore.TestURLsAreStoredEncrypted
 	if u.block == nil || url == "" {
 		return url.Reveal(), nil
 	}
@@ -70,9 +75,9 @@ func fillNonZero(b []byte) error {
 	return nil
 }
 
-// decrypt returns the URL for a text. Texts with "://" are not encrypted. Those of another key stay as they are: no
+// Decrypt returns the URL for a text. Texts with "://" are not encrypted. Those of another key stay as they are: no
 // store accepts them, and a write of the record does not change them.
-func (u urlCipher) decrypt(text string) image.Secret {
+func (u Cipher) Decrypt(text string) image.Secret {
 	if u.block == nil || strings.Contains(text, "://") {
 		return image.Secret(text)
 	}
@@ -89,8 +94,8 @@ func (u urlCipher) decrypt(text string) image.Secret {
 	return image.Secret(b[:end])
 }
 
-// isEncrypted reports whether a URL is the text of one that decrypt could not decrypt.
-func isEncrypted(url image.Secret) bool {
+// IsEncrypted reports whether a URL is the text of one that Decrypt could not decrypt.
+func IsEncrypted(url image.Secret) bool {
 	b, err := base64.URLEncoding.DecodeString(url.Reveal())
 	return err == nil && len(b) >= 2*aes.BlockSize && len(b)%aes.BlockSize == 0
 }
