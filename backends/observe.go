@@ -11,7 +11,6 @@ import (
 type Observer struct {
 	Opened func()                     // a read has begun
 	Read   func(bytes int, p Purpose) // data has arrived
-	Failed func(op string, err error)
 }
 
 // Purpose is the reason for a read. It is a label in metrics.
@@ -72,7 +71,6 @@ func (s observedStore) Open(ctx context.Context, at Locator, validator string, o
 	defer meter.Begin(ctx, meter.Store).End()
 	r, err := s.Store.Open(ctx, at, validator, off, n)
 	if err != nil {
-		s.reportError("open", err)
 		return nil, err
 	}
 	if s.o.Opened != nil {
@@ -82,12 +80,6 @@ func (s observedStore) Open(ctx context.Context, at Locator, validator string, o
 		return r, nil
 	}
 	return countedReader{r, s.o.Read, PurposeOf(ctx), meter.Of(ctx)}, nil
-}
-
-func (s observedStore) reportError(op string, err error) {
-	if s.o.Failed != nil {
-		s.o.Failed(op, err)
-	}
 }
 
 type countedReader struct {

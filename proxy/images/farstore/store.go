@@ -31,9 +31,6 @@ var (
 // Unwrap returns the store as this node has configured it.
 func (s *Store) Unwrap() backends.Store { return s.Store }
 
-// WithoutRetries is backends.WithoutRetries. The worker makes no retries either.
-func (s *Store) WithoutRetries() backends.Store { return backends.WithoutRetries(s) }
-
 // fallsBack reports whether this node must do the work itself after an error.
 func (s *Store) fallsBack(err error) bool { return !s.recorded && errors.Is(err, errNoWorker) }
 
