@@ -9,7 +9,8 @@ type Traits struct {
 	PublicNames bool // the store is a Publisher
 	Clones      bool // Nova and Cinder clone the images without a download, and the store is a DirectStore
 	NoRename    bool // an operator can't safely give an object another name
-	// FormerCredentials is true if 0.2.0 wrote credentials into all locations. The key location_credentials continues this.
+	// FormerCredentials is true if old databases have credentials in all locations. The key location_credentials
+	// continues this.
 	FormerCredentials bool
 
 	// Names of configuration keys; "": the type has no such key.

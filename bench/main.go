@@ -152,7 +152,7 @@ func main() {
 
 // selectWorkloads returns the names of the workloads that match the pattern of -run.
 func selectWorkloads(pattern string) (names []string, err error) {
-	only, err := regexp.Compile(strings.ReplaceAll(pattern, "eight-nodes", "scale-reno")) // its name in 0.5.0
+	only, err := regexp.Compile(pattern)
 	if err != nil {
 		return nil, fmt.Errorf("-run: %w", err)
 	}

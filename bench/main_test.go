@@ -16,7 +16,7 @@ func TestWorkloadsAreSelectedByName(t *testing.T) {
 		}
 	}
 	for pattern, want := range map[string]int{
-		"eight-nodes": 1, "^scale$": len(scaleRows), "^slow-store$": 6, "^transfer$": 9,
+		"^scale$": len(scaleRows), "^slow-store$": 6, "^transfer$": 9,
 	} {
 		if got, err := selectWorkloads(pattern); err != nil || len(got) != want {
 			t.Errorf("%s selects %q, %v", pattern, got, err)

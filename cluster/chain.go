@@ -1,7 +1,7 @@
 package cluster
 
 // Chain is the part of a Request that lets an owner name a relay instead of sending the data. A relay is a node that has asked
-// for the same chunk before. Nodes of 0.5.0 and earlier neither send nor read it.
+// for the same chunk before.
 type Chain struct {
 	// Fetch identifies the fetch of the requesting node. 0: the node reads only from the owner.
 	Fetch uint64 `json:"fetch"`

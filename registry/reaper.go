@@ -141,7 +141,7 @@ func (p *reapPass) reapUpload(ctx context.Context, up Upload) bool {
 func (p *reapPass) logRemoval(ctx context.Context, up Upload) {
 	log := p.Log.With("image", up.ImageID, "store", up.Store, "node", up.Node)
 	switch {
-	case up.State == UploadLive && image.ParseObject(up.Locator).Key == up.ImageID: // only 0.2.0 gave such names to running uploads
+	case up.State == UploadLive && image.ParseObject(up.Locator).Key == up.ImageID: // only in old rows
 		log.InfoContext(ctx, "removed an unfinished upload or the former data of an image, which had the id as its name: "+
 			"if the image has data and Ironic needs this name, run the command", "command", "glimpse store rename "+up.Store+" "+up.ImageID)
 	case up.State == UploadFailed:

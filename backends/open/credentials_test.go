@@ -27,7 +27,7 @@ func written(t *testing.T, s backends.Store) string {
 func TestRunningStoresUseNewCredentials(t *testing.T) {
 	for _, old := range []map[string]any{
 		{"type": "s3", "endpoint": "https://s3.example.org", "bucket": "images", "access_key": "AK", "secret_key": "former", "location_credentials": true},
-		{"type": "swift", "auth_address": "https://keystone:5000/v3", "user": "service:glance", "key": "former", "container": "images", "location_credentials": true},
+		{"type": "swift", "auth_url": "https://keystone:5000/v3", "user": "service:glance", "key": "former", "container": "images", "location_credentials": true},
 	} {
 		secret := map[string]string{"s3": "secret_key", "swift": "key"}[old["type"].(string)]
 		t.Run(old["type"].(string), func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestRunningStoresUseNewCredentials(t *testing.T) {
 func TestNewLocationsHaveNoCredentials(t *testing.T) {
 	for want, keys := range map[string]map[string]any{
 		"s3+https://s3.example.org/images/k": {"type": "s3", "endpoint": "https://s3.example.org", "bucket": "images", "access_key": "AK", "secret_key": "hush"},
-		"swift+config://ref1/images/k":       {"type": "swift", "auth_address": "https://keystone:5000/v3", "user": "service:glance", "key": "hush", "container": "images"},
+		"swift+config://ref1/images/k":       {"type": "swift", "auth_url": "https://keystone:5000/v3", "user": "service:glance", "key": "hush", "container": "images"},
 	} {
 		c, err := Decode("obj", keys, Dirs{})
 		if err != nil {

@@ -20,7 +20,7 @@ func decodeKeys(keys map[string]any, d Dirs, sections ...any) error {
 	for _, section := range sections {
 		settings.SetDefaults(section)
 		for _, k := range settings.Keys(section) {
-			known[k.Path], known[k.Tag.Get("former")] = k, k
+			known[k.Path] = k
 		}
 	}
 	var errs keyErrors

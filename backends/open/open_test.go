@@ -231,7 +231,7 @@ func TestStoresRecognizeTheirLocations(t *testing.T) {
 	}
 	folders := owner(map[string]any{"type": "file", "paths": []any{map[string]any{"path": "one"}, map[string]any{"path": "/two"}}})
 	bucket := owner(map[string]any{"type": "s3", "endpoint": "http://host:1", "bucket": "b", "access_key": "a", "secret_key": "s"})
-	container := owner(map[string]any{"type": "swift", "auth_address": "http://host/v3", "user": "p:u", "key": "k", "container": "c"})
+	container := owner(map[string]any{"type": "swift", "auth_url": "http://host/v3", "user": "p:u", "key": "k", "container": "c"})
 	for url, want := range map[string][3]bool{
 		"file:///data/one/id":                {true, false, false},
 		"filesystem:///two/id":               {true, false, false},

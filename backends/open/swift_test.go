@@ -10,7 +10,7 @@ import (
 
 func TestSwiftKeysAreDecodedAndChecked(t *testing.T) {
 	keys := func(more map[string]any) map[string]any {
-		all := map[string]any{"type": "swift", "auth_address": "https://keystone:5000/v3", "user": "service:glance", "key": "hush"}
+		all := map[string]any{"type": "swift", "auth_url": "https://keystone:5000/v3", "user": "service:glance", "key": "hush"}
 		maps.Copy(all, more)
 		return all
 	}

@@ -18,7 +18,7 @@ import (
 var sampleConfigs = map[string]map[string]any{
 	"http":  {},
 	"s3":    {"endpoint": "https://s3.example.org", "bucket": "container", "access_key": "AK", "secret_key": "hush"},
-	"swift": {"auth_address": "https://keystone.example.org:5000/v3", "user": "project:user", "key": "hush", "container": "container"},
+	"swift": {"auth_url": "https://keystone.example.org:5000/v3", "user": "project:user", "key": "hush", "container": "container"},
 	"rbd":   nil, // the URLs contain no address
 }
 

@@ -19,7 +19,7 @@ import (
 // Driver contains Glance's options without the prefix swift_store_.
 type Driver struct {
 	// address of Keystone, or of Swift's own authentication
-	AuthURL     string          `yaml:"auth_url" former:"auth_address" example:"https://keystone:5000/v3"`
+	AuthURL     string          `yaml:"auth_url" example:"https://keystone:5000/v3"`
 	AuthVersion int             `yaml:"auth_version" default:"3"`                    // 1 (tempauth), 2 or 3 (Keystone)
 	User        string          `yaml:"user" example:"service:glance" reload:"true"` // project:user; with auth_version 1, account:user
 	Key         backends.Secret `yaml:"key" reload:"true"`                           // the password

@@ -7,7 +7,7 @@ import "time"
 type Purpose uint8
 
 const (
-	// ForClient is a use of the image. All requests of 0.7.0 and earlier have this purpose.
+	// ForClient is a use of the image.
 	ForClient Purpose = iota
 	// ForRemoteClient is a read for a client of another node. That node reports the use.
 	ForRemoteClient

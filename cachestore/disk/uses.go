@@ -22,12 +22,12 @@ import (
 //	a checksum (4)
 //
 // The time between a stop and a start is no idle time, because no client could read the data. So a wrong clock has no
-// effect either. Only 0.8.0 reads the Unix time.
+// effect either. The Unix time is only part of the format; no node reads it.
 const (
 	usesHeader     = "glimpse uses 1\n"
 	useRecordBytes = 12
 	maxUsesBytes   = 1 << 30
-	// retainedFlag in the role marks a retained chunk. 0.8.0 takes such a chunk for an owned one until its next use.
+	// retainedFlag in the role marks a retained chunk.
 	retainedFlag = 0x80
 
 	// The time between two saves grows with the file, to 17 minutes for a million chunks.

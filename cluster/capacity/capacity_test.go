@@ -32,7 +32,6 @@ func TestAllLearnOfSlowLinkDuringStorm(t *testing.T) {
 
 func TestIdleNodesMeasureOnlyOnRequestOrWhileSlow(t *testing.T) {
 	simulate(t, 8, nil, func(t *testing.T, w *testNetwork) {
-		w.withAll(func(n *testNode) { n.former = n.self.ID > "n1" && n.self.ID < "n5" })
 		w.nodes["n1"].with(quarter)
 		w.expectAfter(t, 2*checkTime, nil)
 		if asked := w.takeQuestions(); asked > 0 {

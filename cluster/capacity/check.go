@@ -91,7 +91,7 @@ func (m *Monitor) askReferences(ctx context.Context, q question) (usual, highest
 		if err == nil && rate > 0 {
 			rates = append(rates, rate)
 		}
-		return !isFormerVersion(err)
+		return true
 	})
 	if len(rates) == 0 {
 		return 0, 0

@@ -8,7 +8,7 @@
 // Guarantees:
 //   - A node becomes slow only after two probes have filled its link or reached its limit, and other nodes have just delivered more.
 //     Slow clients, a slow store and one slow peer fill no link. So two nodes alone find only limits.
-//   - Equal nodes have a slowdown of exactly 1, also with noise. So have faster nodes, hypervisors and nodes of 0.5.0.
+//   - Equal nodes have a slowdown of exactly 1, also with noise. So have faster nodes and hypervisors.
 //   - An idle node causes no traffic. If it is slow, it sends one probe and one message to each node per minute.
 //   - Only the direction from the node is measured.
 //

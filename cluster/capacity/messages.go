@@ -7,7 +7,6 @@ import (
 	"maps"
 	"time"
 
-	"glimpse/cluster"
 	"glimpse/registry/base/ask"
 	"glimpse/registry/base/pause"
 )
@@ -50,8 +49,6 @@ func parseQuestion(text []byte) (q question, err error) {
 	}
 	return q, nil
 }
-
-func isFormerVersion(err error) bool { return errors.Is(err, cluster.ErrUnsupported) }
 
 // Answer answers the question of another node.
 func (m *Monitor) Answer(ctx context.Context, text []byte) ([]byte, error) {

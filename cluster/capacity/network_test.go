@@ -37,7 +37,6 @@ type testNode struct {
 	link, clients float64       // rates of the link, and of all clients together
 	limit         int64         // see Config.Limit
 	delay         time.Duration // before the node sends filler
-	former        bool          // the node runs 0.5.0
 	readers       int
 	delivered     float64
 	counted       time.Time
@@ -107,11 +106,7 @@ func (n *testNode) traffic() (t Traffic) {
 }
 
 func (w *testNetwork) ask(ctx context.Context, id string, question []byte) ([]byte, error) {
-	var former bool
-	w.nodes[id].with(func(n *testNode) { former, w.questions = n.former, w.questions+1 })
-	if former {
-		return nil, cluster.ErrUnsupported
-	}
+	w.nodes[id].with(func(*testNode) { w.questions++ })
 	time.Sleep(time.Millisecond)
 	return w.nodes[id].Answer(ctx, question)
 }
@@ -154,7 +149,7 @@ func (w *testNetwork) expectAfter(t *testing.T, wait time.Duration, want map[str
 				got[id] = factor
 			}
 		}
-		if !n.former && !maps.EqualFunc(got, want, func(a, b float64) bool { return max(a/b, b/a) < 1.3 }) {
+		if !maps.EqualFunc(got, want, func(a, b float64) bool { return max(a/b, b/a) < 1.3 }) {
 			t.Fatalf("%s knows %v, want %v", n.self.ID, got, want)
 		}
 	}

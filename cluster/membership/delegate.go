@@ -28,8 +28,7 @@ func (d *delegate) NodeMeta(int) []byte {
 	return b
 }
 
-// Nodes of earlier versions announce uploads by gossip messages. This version ignores them,
-// because the invalidation call of each upload announces it.
+// The gossip carries only the descriptions of the nodes.
 
 func (*delegate) NotifyMsg([]byte)                {}
 func (*delegate) GetBroadcasts(int, int) [][]byte { return nil }

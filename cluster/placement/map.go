@@ -122,20 +122,6 @@ func (r *Map) HomeCandidatesOf(o chunk.Object, extent, n int) []Node {
 	return nil
 }
 
-// Coordinator returns the home owner of extent 0. This node makes the first request to an
-// object's origin. zone is the zone of the store.
-func (r *Map) Coordinator(key chunk.Key, zone string) (Node, bool) {
-	g := r.home
-	if zone != "" {
-		g = r.owners[zone]
-	}
-	i := g.owner(hashExtent(key, 0))
-	if i < 0 {
-		return Node{}, false
-	}
-	return r.nodes[i], true
-}
-
 func (r *Map) topNodes(g nodeGroup, key chunk.Key, extent, n int) []Node {
 	var room [4]scoredNode
 	best := g.candidates(hashExtent(key, extent), n, room[:0])

@@ -257,10 +257,6 @@ func TestMapProperties(t *testing.T) {
 					t.Fatalf("%v can't be home", n)
 				}
 			}
-			coordinator, ok := r.Coordinator(k, "")
-			if first := r.HomeCandidates(k, 0, 1, ""); ok != (len(first) == 1) || ok && coordinator != first[0] {
-				t.Fatalf("coordinator %v, first home candidate %v", coordinator, first)
-			}
 		}
 	})
 }
@@ -370,7 +366,7 @@ func TestFastOwnerSearchMatchesFullSearch(t *testing.T) {
 func TestLookUpsDoNotAllocate(t *testing.T) {
 	r := New(members("a", 1, 2, 3), nil)
 	k := key(1)
-	if n := testing.AllocsPerRun(100, func() { r.Owner("a", k, 3); r.Coordinator(k, "") }); n > 0 {
+	if n := testing.AllocsPerRun(100, func() { r.Owner("a", k, 3) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

@@ -83,33 +83,6 @@ func TestReadsSucceedWhileExtentsMove(t *testing.T) {
 	}
 }
 
-// Nodes of earlier versions neither send an inventory nor copy extents. They must not delay
-// the others.
-func TestNodeWithoutInventoryIsSkipped(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		nodes := generateNodes(3, "a")
-		cl, before, _ := newFilledCluster(t, nodes)
-		cl.network.Serve(nodes[1].ID, peerCache{cl.nodes[nodes[1].ID]}, nil)
-		now, fresh := cl.addNode(nodes, "a")
-		begun := time.Now()
-		fresh.rebalancer.WarmUp(t.Context())
-		if took := time.Since(begun); took > 5*time.Second {
-			t.Errorf("the warm-up took %s", took)
-		}
-		part, all := cl.moved["node-zz"], cl.expectedTransfers(before, now)["node-zz"]
-		if part == 0 || part >= all {
-			t.Errorf("%d of %d bytes copied", part, all)
-		}
-		draining := slices.Clone(now.Nodes())
-		draining[0].State = placement.Draining
-		cl.setMembers(draining...)
-		if _, err := cl.nodes[nodes[0].ID].rebalancer.HandOver(t.Context()); err != nil {
-			t.Error(err)
-		}
-		cl.closeNodes()
-	})
-}
-
 // Nodes learn a new placement at different times. A pass must not be complete before they
 // agree.
 func TestPassIsIncompleteUntilPlacementsAgree(t *testing.T) {

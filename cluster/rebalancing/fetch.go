@@ -19,11 +19,7 @@ func (r *Rebalancer) fetchFromNode(ctx context.Context, from placement.Node, kin
 			return total, err
 		}
 		page, err := r.config.Peers.ListObjects(ctx, from, q)
-		switch {
-		case errors.Is(err, cluster.ErrUnsupported):
-			r.config.Log.DebugContext(ctx, "a node of an earlier version has no inventory", "node", from.ID, "name", from.Name)
-			return total, nil
-		case err != nil:
+		if err != nil {
 			return total, err
 		}
 		for _, cached := range page.Objects {
@@ -46,7 +42,7 @@ func (r *Rebalancer) fetchObject(ctx context.Context, from placement.Node, kind 
 	if !inUse {
 		return total, nil
 	}
-	o.Purpose = cmp.Or(cached.Object.Purpose, chunk.ForLater) // nodes of 0.7.0 name none
+	o.Purpose = cmp.Or(cached.Object.Purpose, chunk.ForLater)
 	for _, run := range cached.Runs {
 		for i := run.First; i < run.First+run.Count; i++ {
 			current, self, extent := r.config.Members.Placement(), r.config.Members.Self(), r.config.Geometry.ExtentOf(i)

@@ -135,10 +135,6 @@ func (r *Rebalancer) requestTakeOvers(ctx context.Context, current *placement.Ma
 		}
 		wg.Go(func() {
 			stats, err := r.config.Peers.RequestTakeOver(ctx, n)
-			if errors.Is(err, cluster.ErrUnsupported) {
-				r.config.Log.WarnContext(ctx, "a node of an earlier version does not copy extents", "node", n.ID, "name", n.Name)
-				err = nil
-			}
 			mu.Lock()
 			defer mu.Unlock()
 			if stats.Chunks > 0 {

@@ -18,7 +18,6 @@
 //     start wins, then the later return, then the more certain fate. Clocks only affect the age that operators see.
 //   - A node that was down when another one was forgotten does not bring the alarm back, unless more than maxSettled
 //     nodes have left since.
-//   - Nodes of 0.3.0 have no roster, but are in the rosters of the others.
 //
 // The list is lost if all nodes lose their data folders at the same time.
 //

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"math/rand/v2"
 	"slices"
 	"time"
 
-	"glimpse/cluster"
 	"glimpse/cluster/placement"
 	"glimpse/registry/base/ask"
 	"glimpse/registry/base/pause"
@@ -83,7 +81,7 @@ func (r *Roster) tell(ctx context.Context, nodes []placement.Node, entries []Ent
 		return n.ID, r.exchange(ctx, n, entries)
 	})
 	for i, err := range errs {
-		if err == nil || errors.Is(err, cluster.ErrUnsupported) {
+		if err == nil {
 			answered = append(answered, ids[i])
 		}
 	}
@@ -123,7 +121,7 @@ func (r *Roster) Run(ctx context.Context) {
 	}
 }
 
-// exchangeWithAny reports whether a node with a roster has answered. A node that is not informed yet begins with the member
+// exchangeWithAny reports whether a node has answered. A node that is not informed yet begins with the member
 // that has run longest, because nodes that start together may all be new.
 func (r *Roster) exchangeWithAny(ctx context.Context, informed bool) bool {
 	nodes := r.others()
@@ -137,10 +135,6 @@ func (r *Roster) exchangeWithAny(ctx context.Context, informed bool) bool {
 	for _, n := range nodes[:min(len(nodes), maxPartners)] {
 		ctx, cancel := context.WithTimeout(ctx, askTimeout)
 		err := r.exchange(ctx, n, r.news())
-		if errors.Is(err, cluster.ErrUnsupported) {
-			failed, _ := r.config.AskFormer(ctx, n) // the next round tries again
-			r.merge(failed)
-		}
 		cancel()
 		if err == nil {
 			return true

@@ -26,10 +26,8 @@ type Config struct {
 	Members cluster.Members
 	// HasFailed reports whether a node that has just left the placement did not stop cleanly.
 	HasFailed func(placement.Node) bool
-	// Ask sends a message to Roster.Answer of another node. cluster.ErrUnsupported: the node has no roster.
-	Ask func(ctx context.Context, n placement.Node, message []byte) ([]byte, error)
-	// AskFormer returns the failed nodes that a node without a roster knows.
-	AskFormer   func(ctx context.Context, n placement.Node) ([]Entry, error)
+	// Ask sends a message to Roster.Answer of another node.
+	Ask         func(ctx context.Context, n placement.Node, message []byte) ([]byte, error)
 	ForgetAfter time.Duration // 0: never
 	Log         *slog.Logger
 }

@@ -32,7 +32,7 @@ type testCluster struct {
 
 type testNode struct {
 	self     placement.Node
-	roster   *Roster // nil: a node of 0.3.0
+	roster   *Roster
 	stop     func()
 	watchers cluster.Listeners[struct{}]
 
@@ -75,11 +75,8 @@ func (c *testCluster) ask(_ context.Context, to placement.Node, question []byte)
 	c.mu.Lock()
 	n := c.nodes[to.ID]
 	c.mu.Unlock()
-	switch {
-	case n == nil:
+	if n == nil {
 		return nil, cluster.ErrUnreachable
-	case n.roster == nil:
-		return nil, cluster.ErrUnsupported
 	}
 	return n.roster.Answer(question)
 }
@@ -96,24 +93,19 @@ func (c *testCluster) setFailed(id string, failed bool) {
 	c.failed[id] = failed
 }
 
-// launch starts a node that the others don't see yet. An id that begins with "old" has no roster.
+// launch starts a node that the others don't see yet.
 func (c *testCluster) launch(self placement.Node) {
 	c.epoch++
 	self.Epoch = c.epoch
-	n := &testNode{self: self, view: placement.New([]placement.Node{self}, nil), stop: func() {}}
-	if !strings.HasPrefix(self.ID, "old") {
-		n.roster = Open(Config{
-			File: filepath.Join(c.dir, self.ID), Label: "test", Members: n, Ask: c.ask, ForgetAfter: c.forgetAfter,
-			HasFailed: func(n placement.Node) bool { return c.hasFailed(n.ID) }, Log: slog.New(slog.DiscardHandler),
-			AskFormer: func(context.Context, placement.Node) ([]Entry, error) {
-				return []Entry{{ID: "lost", Name: "lost", Fate: Failed}}, nil
-			},
-		})
-		ctx, cancel := context.WithCancel(c.t.Context())
-		var running sync.WaitGroup
-		running.Go(func() { n.roster.Run(ctx) })
-		n.stop = func() { cancel(); running.Wait(); n.roster.Close() }
-	}
+	n := &testNode{self: self, view: placement.New([]placement.Node{self}, nil)}
+	n.roster = Open(Config{
+		File: filepath.Join(c.dir, self.ID), Label: "test", Members: n, Ask: c.ask, ForgetAfter: c.forgetAfter,
+		HasFailed: func(n placement.Node) bool { return c.hasFailed(n.ID) }, Log: slog.New(slog.DiscardHandler),
+	})
+	ctx, cancel := context.WithCancel(c.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { n.roster.Run(ctx) })
+	n.stop = func() { cancel(); running.Wait(); n.roster.Close() }
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.nodes[self.ID] = n
@@ -161,9 +153,6 @@ func (c *testCluster) expect(want string) {
 	c.t.Helper()
 	for range 2 {
 		for id, n := range c.nodes {
-			if n.roster == nil {
-				continue
-			}
 			var got []string
 			for _, e := range n.roster.Missed() {
 				got = append(got, e.ID+" "+[]string{Missing: "missing", Failed: "failed", Stopped: "stopped"}[e.Fate])
@@ -282,16 +271,6 @@ func TestNodeOnOtherSideOfPartitionRaisesNoAlarm(t *testing.T) {
 		c.expect("")
 		c.kill("c")
 		c.expect("c failed")
-	})
-}
-
-func TestNodesWithoutRosterAreMissedAndAsked(t *testing.T) {
-	withCluster(t, func(c *testCluster) {
-		c.start("old1", "old2", "a")
-		c.stop("old2")
-		c.expect("lost failed, old2 stopped")
-		c.nodes["a"].roster.Dismiss(c.t.Context(), "lost", "old2")
-		c.expect("")
 	})
 }
 

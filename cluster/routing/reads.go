@@ -124,7 +124,7 @@ func (r *Router) SendReports(ctx context.Context, send func(context.Context, pla
 				n, isMember := r.cfg.Members.Placement().Node(id)
 				for part := range slices.Chunk(reports, chunksPerReport) {
 					if b, err := json.Marshal(part); !isMember || err != nil || send(ctx, n, b) != nil {
-						break // the node has failed, or runs an earlier version
+						break // the node has failed
 					}
 				}
 				return nil

@@ -13,7 +13,6 @@ import (
 const maxAheadCalls = 256
 
 // ReadAhead makes an owner cache a range; see chunk.AheadSource. It does not wait for a slot of the owner.
-// cluster.ErrUnsupported: the node runs 0.6.0 or earlier.
 func (p *Client) ReadAhead(
 	ctx context.Context, at placement.Node, q cluster.Request, off, n int64,
 ) (chunk.Ahead, error) {

@@ -20,19 +20,18 @@ type Call struct {
 	longAnswer bool
 }
 
-// The table of all requests except PathOpen, whose slots depend on its message. Released nodes rely on the path, the size and
-// the form of the answer.
+// The table of all requests except PathOpen, whose slots depend on its message. Nodes of the last release rely on
+// the path, the size and the form of the answer.
 var (
 	// Questions for Client.Ask and Server.Handle.
 
-	CallReport      = declare(Call{path: PathReport}) // without a question: the status of the node
-	CallFormerStats = declare(Call{path: PathFormerStats})
-	CallDirect      = declare(Call{path: PathDirect})
-	CallRoster      = declare(Call{path: PathRoster, extraBytes: MaxQuestion})
-	CallUpstream    = declare(Call{path: PathUpstream, extraBytes: MaxQuestion})
-	CallDiagnosis   = declare(Call{path: PathDiagnosis, extraBytes: MaxQuestion, ownSlots: func(c ServerConfig) int { return c.MaxCalls }})
-	CallSupport     = declare(Call{path: PathSupport, longAnswer: true})
-	CallHistory     = declare(Call{path: PathPrefix + "history", extraBytes: MaxQuestion, longAnswer: true})
+	CallReport    = declare(Call{path: PathReport}) // without a question: the status of the node
+	CallDirect    = declare(Call{path: PathDirect})
+	CallRoster    = declare(Call{path: PathRoster, extraBytes: MaxQuestion})
+	CallUpstream  = declare(Call{path: PathUpstream, extraBytes: MaxQuestion})
+	CallDiagnosis = declare(Call{path: PathDiagnosis, extraBytes: MaxQuestion, ownSlots: func(c ServerConfig) int { return c.MaxCalls }})
+	CallSupport   = declare(Call{path: PathSupport, longAnswer: true})
+	CallHistory   = declare(Call{path: PathPrefix + "history", extraBytes: MaxQuestion, longAnswer: true})
 	// A question about the capacity waits for a call for filler, so they share no slots.
 	CallCapacity = declare(Call{path: PathPrefix + "capacity", ownSlots: func(c ServerConfig) int { return c.MaxCalls }})
 	CallFiller   = declare(Call{path: PathPrefix + "filler", longAnswer: true})

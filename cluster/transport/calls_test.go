@@ -20,10 +20,10 @@ type callLimits struct {
 	longAnswer    bool
 }
 
-// releasedCalls has the limits of 0.7.0. A new call needs no line.
+// releasedCalls has the limits on which released nodes rely. A new call needs no line.
 var releasedCalls = map[string]callLimits{
 	"ping": {kiB: 16}, "drop": {kiB: 16}, "list": {kiB: 16}, "popular": {kiB: 16}, "take": {kiB: 16},
-	"report": {kiB: 16}, "vitals": {kiB: 16}, "direct": {kiB: 16}, "support": {kiB: 16, longAnswer: true},
+	"report": {kiB: 16}, "direct": {kiB: 16}, "support": {kiB: 16, longAnswer: true},
 	"roster": {kiB: 144}, "upstream": {kiB: 144}, "members": {kiB: 1040},
 	"diagnosis": {kiB: 144, ownSlots: 128}, "stat": {kiB: 16, ownSlots: 128},
 	"link": {kiB: 16, ownSlots: 1024}, "via": {kiB: 16, ownSlots: 1024}, "store-work": {kiB: 16, ownSlots: 256},
@@ -94,24 +94,4 @@ func statusOf(s *Server, method string, c *Call, to string, size int) int {
 	w := httptest.NewRecorder()
 	s.mux.ServeHTTP(w, httptest.NewRequest(method, c.path, bytes.NewReader(body)))
 	return w.Code
-}
-
-func TestFormerNamesUseTheirCalls(t *testing.T) {
-	says := func(text string) Handler {
-		return func(context.Context, []byte) ([]byte, error) { return []byte(text), nil }
-	}
-	_, client, at := serveCalls(t, ServerConfig{
-		Report: says(PathReport), Upstream: says(PathUpstream), Diagnosis: says(PathDiagnosis), Direct: says(PathDirect),
-		Roster: func([]byte) ([]byte, error) { return []byte(PathRoster), nil },
-	})
-	for c, ask := range map[*Call]func(context.Context, placement.Node, []byte) ([]byte, error){
-		CallReport: client.Report, CallUpstream: client.AskUpstream, CallDiagnosis: client.AskDiagnosis,
-		CallDirect: client.AskDirect, CallRoster: client.AskRoster,
-	} {
-		former, err1 := ask(t.Context(), at, nil)
-		got, err2 := client.Ask(t.Context(), at, c, nil)
-		if string(former) != c.path || string(got) != c.path {
-			t.Errorf("%s: %q, %q, %v", c.path, former, got, errors.Join(err1, err2))
-		}
-	}
 }

@@ -120,14 +120,6 @@ func (p *Client) Forget(id string) {
 	}
 }
 
-// IsSkipped reports whether the client currently skips a node because it has failed.
-func (p *Client) IsSkipped(id string) bool {
-	p.mu.Lock()
-	at := p.mu.peers[id]
-	p.mu.Unlock()
-	return at != nil && at.breaker.State() == gobreaker.StateOpen
-}
-
 // peer is a node at one address.
 type peer struct {
 	client    *Client
@@ -425,13 +417,11 @@ func (p *Client) Ping(ctx context.Context, n placement.Node) error {
 }
 
 // ListObjects returns one page of the chunks that a node has of this node's extents.
-// cluster.ErrUnsupported: the node runs an earlier version.
 func (p *Client) ListObjects(ctx context.Context, n placement.Node, q cluster.InventoryRequest) (cluster.InventoryPage, error) {
 	return p.listPage(ctx, n, PathInventory, q)
 }
 
 // ListPopular returns one page of the popular extents of which this node keeps the second copy.
-// cluster.ErrUnsupported: the node runs an earlier version.
 func (p *Client) ListPopular(ctx context.Context, n placement.Node, q cluster.InventoryRequest) (cluster.InventoryPage, error) {
 	return p.listPage(ctx, n, PathPopular, q)
 }

@@ -9,14 +9,12 @@ import (
 	"glimpse/cluster"
 )
 
-// Paths that nodes of earlier versions don't know.
+// The paths for rebalancing, and for the status of a node.
 const (
 	PathInventory = "/glimpse/peer/v1/list"
 	PathTakeOver  = "/glimpse/peer/v1/take"
 	PathPopular   = "/glimpse/peer/v1/popular"
 	PathReport    = "/glimpse/peer/v1/report"
-	// PathFormerStats is a question of nodes of 6a90564. Later ones read the report.
-	PathFormerStats = "/glimpse/peer/v1/vitals"
 )
 
 // MaxAnswer is the largest answer to a call in bytes: one frame.

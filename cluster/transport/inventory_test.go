@@ -38,7 +38,7 @@ func (h *fakeInventory) TakeOver(ctx context.Context, from string) (cluster.Tran
 }
 
 // startInventory returns a client and a server with the inventory h. If h is nil, the server
-// does not know these requests, like one of an earlier version.
+// does not know these requests.
 func startInventory(t *testing.T, h transport.Inventory) (*transport.Client, placement.Node) {
 	local := &fakeCache{drop: func(context.Context, string, bool) error { return nil }}
 	return newClient(t, transport.ClientConfig{}), listen(t, transport.ServerConfig{Local: local, Inventory: h}).at
@@ -117,9 +117,11 @@ func TestReportAnswersQuestion(t *testing.T) {
 	report := func(_ context.Context, question []byte) ([]byte, error) {
 		return append([]byte("about "), question...), nil
 	}
-	at := listen(t, transport.ServerConfig{Local: &fakeCache{}, Report: report}).at
+	s, client := listen(t, transport.ServerConfig{Local: &fakeCache{}}), newClient(t, transport.ClientConfig{})
+	s.Handle(transport.CallReport, report)
 	for _, question := range []string{"", `{"a":1}`} {
-		if b, err := newClient(t, transport.ClientConfig{}).Report(t.Context(), at, []byte(question)); err != nil || string(b) != "about "+question {
+		b, err := client.Ask(t.Context(), s.at, transport.CallReport, []byte(question))
+		if err != nil || string(b) != "about "+question {
 			t.Errorf("%q, %v", b, err)
 		}
 	}
@@ -187,13 +189,13 @@ func TestTakeOverRequestReturnsResult(t *testing.T) {
 	<-ended
 }
 
-// A node of an earlier version rejects these requests, but does not count as failed.
-func TestInventoryRequestsToEarlierVersion(t *testing.T) {
+// A node rejects the requests that it does not know, but does not count as failed.
+func TestUnknownRequestsAreNoFailures(t *testing.T) {
 	plane, at := startInventory(t, nil)
 	for range 5 { // more often than the client tolerates failures
 		_, list := plane.ListObjects(t.Context(), at, newInventoryRequest())
 		_, take := plane.RequestTakeOver(t.Context(), at)
-		_, report := plane.Report(t.Context(), at, nil)
+		_, report := plane.Ask(t.Context(), at, transport.CallReport, nil)
 		for _, err := range []error{list, take, report} {
 			if !errors.Is(err, cluster.ErrUnsupported) || !errors.Is(err, cluster.ErrUnreachable) {
 				t.Fatal(err)

@@ -16,15 +16,15 @@ const (
 	PathStat   = "/glimpse/peer/v1/stat"
 	PathDrop   = "/glimpse/peer/v1/drop"
 	PathPing   = "/glimpse/peer/v1/ping"
-	// PathDirect is a question of one direct.Service to another. Nodes of 0.3.0 and earlier don't know it.
+	// PathDirect is a question of one direct.Service to another.
 	PathDirect = "/glimpse/peer/v1/direct"
-	// PathRoster is a question of one roster.Roster to another. Nodes of 0.3.0 and earlier don't know it.
+	// PathRoster is a question of one roster.Roster to another.
 	PathRoster = "/glimpse/peer/v1/roster"
-	// PathDiagnosis is a question by which nodes check each other. Nodes of 0.4.0 and earlier don't know it.
+	// PathDiagnosis is a question by which nodes check each other.
 	PathDiagnosis = "/glimpse/peer/v1/diagnosis"
 	// PathUpstream is a question of one upstream.Service to another.
 	PathUpstream = "/glimpse/peer/v1/upstream"
-	// PathSupport requests a support report. Nodes of earlier versions don't know it.
+	// PathSupport requests a support report.
 	PathSupport = "/glimpse/peer/v1/support"
 	// PathMembers exchanges lists of nodes. PathLink turns the connection into a link on
 	// which the node sends requests to the client. PathRelay turns it into a connection to

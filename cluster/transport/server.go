@@ -75,12 +75,6 @@ type ServerConfig struct {
 	// WrapBody returns the writer for the body w of an answer on c, which can save system calls. It may be nil.
 	WrapBody func(c net.Conn, w io.Writer) io.Writer
 
-	// Each of these fields is the same as Server.Handle with the call of its name. New calls get no field.
-	Report, Upstream, Diagnosis, Direct func(ctx context.Context, question []byte) ([]byte, error)
-	Roster                              func(question []byte) ([]byte, error)
-	SupportReport                       func(context.Context) ([]byte, error)
-	FormerStats                         func() ([]byte, error)
-
 	MaxZoneRequests, MaxHomeRequests, MaxResidentRequests int // concurrent requests, by kind of owner; requests for resident data count separately. Requests to readers have the limit of home owners
 	MaxStats                                              int // concurrent Stat calls; each may wait for an origin
 	MaxCalls                                              int // other concurrent calls
@@ -149,7 +143,6 @@ func NewServer(c ServerConfig) *Server {
 	s.mux.HandleFunc(PathOpen, s.handleOpen)
 	s.Handle(callPing, func(context.Context, []byte) ([]byte, error) { return []byte(c.Node), nil })
 	s.handleCacheCalls()
-	s.handleFields()
 	if c.StoreWork != nil {
 		s.route(callStoreWork, nil, s.handleStoreWork)
 	}

@@ -9,7 +9,7 @@ import (
 	"glimpse/cluster/placement"
 )
 
-// PathStoreWork turns the connection into one for work on an image store. Nodes of 0.4.0 and earlier don't know it.
+// PathStoreWork turns the connection into one for work on an image store.
 const PathStoreWork = "/glimpse/peer/v1/store-work"
 
 // maxStoreWork limits the connections for work on stores.

@@ -193,7 +193,7 @@ func getBlocks(r *request) error {
 	}
 	encoding := rawdisk.Plain
 	switch {
-	case string(q.Peek("prefer")) == "s2": // a parameter of its own, so that nodes of 0.3.0 still compress
+	case string(q.Peek("prefer")) == "s2": // clients of the last release ask in this way
 		encoding = rawdisk.S2
 	case string(q.Peek("encoding")) == "zstd":
 		encoding = rawdisk.Zstd

@@ -1,10 +1,8 @@
 package upstream
 
 import (
-	"context"
 	"crypto/sha512"
 	"encoding/hex"
-	"encoding/json"
 	"strings"
 	"testing"
 
@@ -58,41 +56,6 @@ func TestNodesWithOutdatedRecordDontRead(t *testing.T) {
 				}
 			})
 		}
-	}
-}
-
-// olderPeers are nodes that don't know question.Key.
-type olderPeers struct{ testPeers }
-
-func (p olderPeers) Ask(ctx context.Context, id string, q []byte) ([]byte, error) {
-	var asked map[string]any
-	if err := json.Unmarshal(q, &asked); err != nil {
-		return nil, err
-	}
-	delete(asked, "key")
-	q, err := json.Marshal(asked)
-	if err != nil {
-		return nil, err
-	}
-	return p.testPeers.Ask(ctx, id, q)
-}
-
-// The coordinator n1 has the new record. The other nodes claim that they can read the image, but have the old one.
-func TestNodesOfEarlierVersionAreLastChoice(t *testing.T) {
-	g := newGlance(t, 300<<10)
-	nodes, _ := newTestCluster(t, g, "n1", "n2", "n3", "n4", "n5", "n6")
-	for _, n := range nodes {
-		if _, err := n.read("good", 0, -1); err != nil {
-			t.Fatal(err)
-		}
-	}
-	g.replaceFile()
-	sum := sha512.Sum512([]byte(g.data))
-	g.hash = hex.EncodeToString(sum[:])
-	nodes[0].cfg.Peers = olderPeers{nodes[0].cfg.Peers.(testPeers)}
-	nodes[0].Responses.noteChange("/v2/images/" + imageID)
-	if got, err := nodes[0].read("good", 0, -1); err != nil || got != g.data {
-		t.Errorf("%v; new data: %v", err, got == g.data)
 	}
 }
 

@@ -162,10 +162,7 @@ func (b *pacedBody) askReaderOf(key chunk.Key) int64 {
 		return 0
 	}
 	answer, err := d.nodes.ask(ctx, node, q)
-	if errors.Is(err, chunk.ErrNotFound) { // a node of an earlier version
-		return math.MaxInt64
-	}
-	if len(answer) < 8 {
+	if err != nil || len(answer) < 8 {
 		return 0
 	}
 	return int64(binary.BigEndian.Uint64(answer))

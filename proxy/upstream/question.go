@@ -86,7 +86,7 @@ func (s *Service) answer(ctx context.Context, q question) ([]byte, error) {
 		}
 		answer := []byte{byte(state)}
 		if q.Key != "" {
-			answer = append(answer, 1)
+			answer = append(answer, 1) // tells a node of the last release that this node has compared the key
 		}
 		return answer, nil
 	case askProgress:

@@ -40,10 +40,10 @@ func (r record) version() string {
 	case r.Updated != "":
 		return "updated:" + r.Updated
 	}
-	return r.hashVersion() // of a copy that an older node has kept for compute hosts
+	return r.hashVersion() // of a stored copy whose record has no time
 }
 
-// hashVersion is the version in the keys of older nodes. They also use it for an image without a hash.
+// hashVersion names the data by its hash. Old stored copies also use it for an image without a hash.
 func (r record) hashVersion() string { return r.HashAlgo + ":" + r.Hash }
 
 // The objects of an image in the cache.
@@ -72,7 +72,7 @@ func (r record) hasKey(key chunk.Key) bool {
 	return r.isKeyOf(key, dataPart) || r.isKeyOf(key, digestsPart)
 }
 
-// isKeyOf also accepts the keys of older nodes, so that these nodes can read from this one.
+// isKeyOf also accepts the key of an old stored copy, so that its node can read from this one.
 func (r record) isKeyOf(key chunk.Key, content string) bool {
 	return key == r.key(content, r.version()) || key == r.key(content, r.hashVersion())
 }

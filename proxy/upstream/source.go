@@ -246,10 +246,7 @@ func (rs *Readers) electReader(ctx context.Context, q question) (string, error) 
 			if errs[i] = err; err == nil && len(answer) > 0 {
 				states[i] = readerState(answer[0])
 			}
-			// A node of an earlier version does not compare the key. After a failure, it is the last choice.
-			isUnsure := len(answer) == 1 && q.Key != ""
-			//mutate:replace TestNodesOfEarlierVersionAreLastChoice isUnsure && => isUnsure && false &&
-			if isUnsure && q.Failed != "" || node == q.Failed && !q.IsStalled {
+			if node == q.Failed && !q.IsStalled {
 				states[i] = min(states[i], hasFailed)
 			}
 		})

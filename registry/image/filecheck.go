@@ -1,7 +1,7 @@
 package image
 
-// A web-download can ask the node to compare the file with its name, before the image is active. Glance and nodes of 0.5.0
-// ignore the request.
+// A web-download can ask the node to compare the file with its name, before the image is active. Glance ignores
+// the request.
 const (
 	// CheckFileField is the field in the method of an import request that has the name of the file.
 	CheckFileField = "glimpse_check_file"

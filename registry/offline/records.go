@@ -63,7 +63,7 @@ type state struct {
 	Database   []byte // see SetDatabase
 	Confirmed  confirmation
 	Values     map[string]json.RawMessage // see Remember
-	// Informed is missing in the files of 0.6.0. With a short lease, that version received no invalidations.
+	// Informed is missing in old files. With a short lease, their node has received no invalidations.
 	Informed bool
 }
 

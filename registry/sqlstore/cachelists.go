@@ -19,7 +19,7 @@ const (
 )
 
 // A node that answers calls copies the end of its report to a counter, which has its id without dashes as the name. The next report
-// of any other process with this id ends the match, also that of a node of 6a90564.
+// of any other process with this id ends the match.
 const counterOfNode = "REPLACE(n.node, '-', '')"
 
 // ReportCachingNode stores which removals a node has carried out.
@@ -59,7 +59,7 @@ func (db *Caches) RequestCacheLists(ctx context.Context, keep time.Duration) err
 	})
 }
 
-// SaveCacheList writes a row for each image of an object, as nodes of 6a90564 do.
+// SaveCacheList writes a row for each image of an object.
 func (db *Caches) SaveCacheList(ctx context.Context, node string, changed []registry.CachedObject) error {
 	for batch := range slices.Chunk(changed, listBatch) {
 		var keys []string

@@ -145,7 +145,7 @@ func (w *writer) decide(a lockedUpload, k keptObject, name nameRow) (registry.Di
 		if w.isBeingWritten(a.ImageID) {
 			return registry.KeepObject, nil
 		}
-		if !released && !k.expired && name.state == "" { // 0.2.0 recorded names that it did not own yet
+		if !released && !k.expired && name.state == "" { // an old row can have a name that its upload did not own yet
 			k.expired = true
 			w.saveKept(k)
 		}

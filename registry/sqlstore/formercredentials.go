@@ -2,7 +2,7 @@ package sqlstore
 
 import "context"
 
-// Releases up to 0.2.0 write the credentials of S3 and Swift into new locations. Their nodes and a Glance beside them
+// The first releases wrote the credentials of S3 and Swift into all locations. A Glance on the same database
 // may need these credentials, so a database remembers that such a release has used it.
 
 const credentialsSetting = "location_credentials"

@@ -144,7 +144,7 @@ func (db *core) planCopies(ctx context.Context, q engine.Querier, rules registry
 
 func (db *core) planImage(rules registry.KeepRules, m image.Image, f keepFacts) (k keepWork) {
 	isFinal := m.Properties[importLockProperty] == "" // a running import may still remove its copy
-	// The ended jobs of requests stay if a node of 0.4.0 has ended the last task.
+	// An old database can have ended jobs of requests whose last task is gone.
 	jobs := slices.DeleteFunc(slices.Clone(f.jobs[db.dialect.NormalizeID(m.ID)]), func(j registry.CopyJob) bool {
 		return isFinal && (j.State == registry.CopyDone || j.State == registry.CopyFailed)
 	})

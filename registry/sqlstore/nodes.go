@@ -32,7 +32,7 @@ func (db *Nodes) SaveHeartbeat(ctx context.Context, n registry.NodeRow) error {
 	usual := engine.Conditions{{SQL: update, Args: values}}
 	//mutate:replace TestConformance/sqlite/nodes "epoch = ? AND peer = ?" => "? <> 0 AND ? <> ''"
 	usual.Add("epoch = ? AND peer = ?", n.Epoch, n.Peer)
-	// Nodes of 0.3.0 trust the heartbeat of every node that the list of members lacks.
+	// A heartbeat without a row in the list of members looks like that of an owner from before the list.
 	//mutate:false TestHeartbeatAfterLoadedDumpListsNodeFirst
 	if u := db.user.Load(); u != nil {
 		usual.Add("EXISTS (SELECT 1 FROM glimpse_members WHERE node = ? AND since > 0)", u.node)
@@ -60,7 +60,7 @@ func (db *Nodes) SaveHeartbeat(ctx context.Context, n registry.NodeRow) error {
 }
 
 // insertIdleNode adds a row for a node without heartbeats, and reports whether there was none. A load of the table removes
-// the row, so the node notices the load. Nodes of 0.3.0 also remove all members without such a row.
+// the row, so the node notices the load.
 func (w ownerList) insertIdleNode(id string) (wasMissing bool) {
 	if w.Row("SELECT 1 FROM glimpse_nodes WHERE id = ?", id) != nil {
 		return false

@@ -17,25 +17,25 @@ import (
 //  3. Every other node waits until an owner works with this database, or until an operator claims the database.
 //
 // The list is the table glimpse_members, so a loaded dump replaces it. Each transaction that permits a deletion reads the list.
-// Nodes of 0.3.0 use the same table, which explains the columns:
+// The first form of the list had no seal and no times of stops. Databases still have its rows, which explains the columns:
 //
 //	confirmed  1: an owner; 0: the node waits
-//	since      positive: the time since which the node runs or waits; negative: the time of its stop; 0: a stop of 0.3.0
+//	since      positive: the time since which the node runs or waits; negative: the time of its stop; 0: a stop without a time
 
 const (
 	// restoredMember is a row that waits. It stands for the nodes of a backup, which has no table of nodes.
 	restoredMember = "restored"
 
 	// sealPrefix begins the row that ties the list to the cluster secret. So the list of one database does not count for the
-	// tables of another one, for example after a dump without this table. To 0.3.0, the seal is an owner that has stopped.
+	// tables of another one, for example after a dump without this table. The row looks like an owner that has stopped.
 	sealPrefix = "database "
 	isSeal     = "node LIKE '" + sealPrefix + "%'"
 
 	// ownerBeatsAfter selects the heartbeats of owners. A time completes the text.
 	ownerBeatsAfter = "FROM glimpse_nodes n JOIN glimpse_members o ON o.node = n.id WHERE o.confirmed = 1 AND n.beat > "
 
-	// seemsToRun selects the rows that keep a new node from becoming an owner. A node of 0.3.0 does not correct a row that
-	// says that it has stopped, so its later heartbeats count too.
+	// seemsToRun selects the rows that keep a new node from becoming an owner. In the first form of the list, a row
+	// can say that a running node has stopped, so later heartbeats count too.
 	seemsToRun = "(since > 0 OR node IN (SELECT n.id FROM glimpse_nodes n WHERE n.beat > -glimpse_members.since))"
 
 	// silenceTime is longer than two intervals between the heartbeats of a node, or between its calls of Attend.
@@ -175,7 +175,7 @@ func (w ownerList) attend(u *user) {
 		return
 	}
 	w.settleSeat(u)
-	if !s.hasSeal { // a node of 0.3.0 has removed it
+	if !s.hasSeal { // the list has its first form
 		w.openList()
 	}
 	if s.othersWait {
@@ -221,7 +221,7 @@ func (db *Owners) Claim(ctx context.Context) (nodes int, err error) {
 		w.openList()
 		now := w.listTime()
 		w.listNodes("SELECT id FROM glimpse_nodes", now)
-		// The nodes that run will correct their rows, except a single node of 0.3.0.
+		// The nodes that run will correct their rows, except in the first form of the list.
 		w.Exec("UPDATE glimpse_members SET since = ? WHERE "+isNode+" AND (confirmed = 1"+
 			" OR node IN (SELECT id FROM glimpse_nodes)"+
 			" OR node NOT IN (SELECT node FROM glimpse_caching_nodes WHERE expires > ?))", -now, now)
@@ -270,8 +270,8 @@ func (w ownerList) openList() {
 	w.Exec(w.db.dialect.InsertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 1, ?)", seal, -now)
 }
 
-// hasStoppedCluster reports whether all nodes of a 0.3.0 cluster have stopped together. Each has removed the others from the list,
-// and itself from the table of nodes, but its last report remains.
+// hasStoppedCluster reports whether all nodes have stopped together, in the first form of the list. Each has removed
+// the others from the list, and itself from the table of nodes, but its last report remains.
 func (w ownerList) hasStoppedCluster() bool {
 	return w.Value("SELECT NOT EXISTS (SELECT 1 FROM glimpse_nodes) AND EXISTS (SELECT 1 FROM glimpse_caching_nodes n" +
 		" JOIN glimpse_cache_counters c ON c.value = n.expires AND c.name = " + counterOfNode + ")").Bool()
@@ -308,7 +308,7 @@ func (w ownerList) hasOwners() bool {
 	return w.Row("SELECT 1 FROM glimpse_members WHERE confirmed = 1 LIMIT 1") != nil
 }
 
-// isAbandoned reports whether no node waits, and no node runs as far as the database knows. A stop of 0.3.0 has no time.
+// isAbandoned reports whether no node waits, and no node runs as far as the database knows. An old stop has no time.
 // It came after a row that is notLive, because only later versions write such rows, and their start replaces the stop.
 func (w ownerList) isAbandoned() bool {
 	return w.Row("SELECT 1 FROM glimpse_members WHERE confirmed = 0 OR since > 0 LIMIT 1") == nil &&

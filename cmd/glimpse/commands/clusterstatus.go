@@ -60,9 +60,6 @@ func (c clusterStatusCmd) Run(ctx context.Context, out io.Writer) error {
 			return err
 		}
 		r, err := n.Report(ctx)
-		if errors.Is(err, opsapi.ErrUnknownCommand) { // 0.2.0 has no status page
-			r, err = reportOfMembers(s), nil
-		}
 		if err != nil {
 			return err
 		}
@@ -72,14 +69,6 @@ func (c clusterStatusCmd) Run(ctx context.Context, out io.Writer) error {
 		}
 		return cmp.Or(printStatus(out, v), c.result(v.Problems))
 	})
-}
-
-func reportOfMembers(s opsapi.ClusterStatus) status.Report {
-	r := status.Report{Works: true, Problems: []status.Problem{}}
-	for _, m := range s.Nodes {
-		r.Nodes = append(r.Nodes, status.Node{Member: m.Member})
-	}
-	return r
 }
 
 func newClusterView(s opsapi.ClusterStatus, r status.Report) clusterView {

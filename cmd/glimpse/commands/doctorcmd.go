@@ -16,7 +16,6 @@ import (
 	"glimpse/cmd/glimpse/ops/diagnosis"
 	"glimpse/cmd/glimpse/ops/doctor"
 	"glimpse/cmd/glimpse/ops/opsapi"
-	"glimpse/cmd/glimpse/ops/status"
 )
 
 const defaultNovaConfig = "/etc/nova/nova.conf"
@@ -109,8 +108,6 @@ func (c doctorCmd) examineNode(ctx context.Context, awaitOthers func()) (r docto
 		return r, nil
 	case c.At != "", errors.As(err, new(opsapi.Refusal)):
 		return r, err
-	case errors.Is(err, opsapi.ErrUnknownCommand):
-		addFormerStatus(ctx, client, &r)
 	default:
 		r.Find(doctor.NodeStopped, "", fmt.Sprintf("the node of %s does not answer at %s (%v)",
 			cmp.Or(conf.File, "the built-in settings"), conf.Listen.Ops, cmp.Or(errors.Unwrap(err), err)),
@@ -131,17 +128,6 @@ func (f opsFlags) askForSettings(ctx context.Context, client *opsapi.Client, con
 		err = errors.New("another node answers there")
 	}
 	return s, err
-}
-
-// addFormerStatus adds the problems that a node of an earlier version knows.
-func addFormerStatus(ctx context.Context, client *opsapi.Client, r *doctor.Report) {
-	r.Skip("the running node, which has an earlier version")
-	ctx, cancel := context.WithTimeout(ctx, doctor.ContactTime)
-	defer cancel()
-	s, _ := client.Report(ctx) // 0.2.0 has no status
-	for _, p := range s.Problems {
-		r.Add(diagnosis.Problem{Kind: diagnosis.Untyped, Severe: p.Severe, Nodes: p.Nodes, Cause: status.CorrectAdvice(p.Text)})
-	}
 }
 
 // printReport prints the findings last, where the reader looks first.

@@ -35,16 +35,12 @@ func (c imageLinkCmd) Run(ctx context.Context, out io.Writer) error {
 		//mutate:replace TestLinkHasLifetimeAndContentOfItsFlags c.Raw => false
 		link, err := s.MakeLink(ctx, m.ID, imageapi.LinkOptions{Raw: c.Raw, Short: c.Short, Lifetime: lifetime})
 		if imageapi.CodeOf(err) == imageapi.NotFound { // the image was there a moment ago
-			return fmt.Errorf("links need Glimpse 0.4.0 or later, and an image with data: %w", err)
+			return fmt.Errorf("links need a Glimpse node, and an image with data: %w", err)
 		}
 		if err != nil {
 			return err
 		}
 		c.printStatus("everybody who has this link can download the image until %s", link.Expires.Local().Format("2006-01-02 15:04:05 MST"))
-		if link.IsDoubtful {
-			c.printStatus("the link does not begin with %s; if it does not work, set api.public_endpoint on the nodes",
-				s.Endpoint)
-		}
 		_, err = fmt.Fprintln(out, link.URL)
 		return err
 	})

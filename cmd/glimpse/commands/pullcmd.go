@@ -198,7 +198,7 @@ func (c pullCmd) selectData(ctx context.Context, p *pull.Config) error {
 		if !isRaw { // a raw image is the disk itself, and has a manifest
 			p.Disk = &imageapi.Disk{ImageID: m.ID, Size: size, ETag: etag, WholeLink: new(imageapi.DiskLink)}
 			if p.Disk.Holes, err = p.Session.ListHoles(ctx, p.Session.Endpoint, *p.Disk); err != nil {
-				p.Disk.Holes = nil // everything counts as data, for example with a node of an earlier version
+				p.Disk.Holes = nil // everything counts as data
 			}
 			return nil
 		}

@@ -28,7 +28,7 @@ type transfersCmd struct {
 	Image   []string      `help:"Only this image, by its id or name, also after its deletion. Its changes follow the transfers." sep:"none" placeholder:"IMAGE"`
 	Project string        `help:"Only this project, by its id." placeholder:"ID"`
 	Client  netip.Addr    `help:"Only the client with this address." placeholder:"ADDRESS"`
-	Request string        `aliases:"request-id" help:"Only this request id, such as Nova's req-..." placeholder:"ID"`
+	Request string        `help:"Only this request id, such as Nova's req-..." placeholder:"ID"`
 	Outcome string        `help:"Only this outcome: running, complete, abandoned (by the client), refused (a mistake of the user) or failed (a fault of the service)." enum:",running,complete,abandoned,refused,failed" default:"" placeholder:"OUTCOME"`
 	Kind    string        `help:"Only this kind: download, blocks, upload, import, copy, record, redirect, fetch or change (of an image's record). Otherwise redirects appear only if they were slow, and fetches from stores only if they failed." enum:",download,blocks,upload,import,copy,redirect,fetch,record,change" default:"" placeholder:"KIND"`
 	Slower  time.Duration `help:"Only transfers that took at least this time." placeholder:"DURATION"`

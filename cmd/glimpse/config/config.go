@@ -349,7 +349,7 @@ type Import struct {
 	plugins.Config        `yaml:",inline"`
 	importing.TaskOptions `yaml:",inline"`
 	// the import methods that users may choose; []: no import
-	Methods []string `yaml:"methods" default:"[glance-direct, web-download, copy-image]" oneof:"glance-direct|web-download|copy-image|glance-download" former:"api.enabled_import_methods"`
+	Methods []string `yaml:"methods" default:"[glance-direct, web-download, copy-image]" oneof:"glance-direct|web-download|copy-image|glance-download"`
 	// a Glance on the same database forwards the import of an image that Glimpse has staged to this URL. It must reach a Glimpse
 	// node and never a Glance; "": the address of the node that staged the image
 	WorkerSelfReferenceURL string `yaml:"worker_self_reference_url" is:"url" rare:"true"`

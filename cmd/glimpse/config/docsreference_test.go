@@ -98,9 +98,6 @@ func (r *reference) addKey(prefix string, f field) {
 	if about == "" {
 		r.t.Errorf("the field of the key %s has no comment", path)
 	}
-	if former := f.Tag.Get("former"); former != "" {
-		about += ". The name `" + former + "` works too"
-	}
 	reload := ""
 	if f.Tag.Get("reload") != "" {
 		reload = "yes "

@@ -104,10 +104,7 @@ func (d *Document) Apply(sets []string) error {
 			d.Put(k.Path, value)
 		} else if content, _ := yamlfile.Parse([]byte(value)); content != nil { // applySet has returned the error
 			d.Put(k.Path, content)
-		} else {
-			continue
 		}
-		d.Delete(k.Tag.Get("former"))
 	}
 	return nil
 }

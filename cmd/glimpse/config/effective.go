@@ -27,7 +27,7 @@ type Setting struct {
 	Source string `json:"source"` // DefaultSource, FILE:LINE, the name of a variable, or --set
 }
 
-// noteSource remembers where a key has got its value. path may be a former one.
+// noteSource remembers where a key has got its value.
 func (c *Config) noteSource(path, source string) {
 	if c.sources == nil {
 		c.sources = map[string]string{}
@@ -64,11 +64,7 @@ func (c Config) allKeys() (all []sourcedKey) {
 	add := func(prefix string, keys []settings.Key) {
 		for _, k := range keys {
 			k.Path = prefix + k.Path
-			source := c.sources[k.Path]
-			if former := k.Tag.Get("former"); former != "" {
-				source = cmp.Or(source, c.sources[prefix+former])
-			}
-			all = append(all, sourcedKey{k, cmp.Or(source, DefaultSource)})
+			all = append(all, sourcedKey{k, cmp.Or(c.sources[k.Path], DefaultSource)})
 		}
 	}
 	if c.Registry.Upstream != "" {

@@ -23,7 +23,7 @@ func loadEffective(t *testing.T, text string, environ []string, sets ...string) 
 func TestEffectiveSettingsNameTheirSources(t *testing.T) {
 	c := loadEffective(t, `log: {level: warn, format: json}
 node: {zone: a}
-api: {enabled_import_methods: [web-download]}
+import: {methods: [web-download]}
 stores:
   main: &folder {type: file, path: /a, file_perm: 0640}
   other:

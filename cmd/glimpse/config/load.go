@@ -102,8 +102,8 @@ func (c *Config) warn(cause, remedy string) {
 func (c *Config) complete() error {
 	for _, k := range settings.Keys(c) {
 		if k.KeepProtection() {
-			c.warn(fmt.Sprintf("%s has no value, so it has its default %s. Up to version 0.3.0, it was the empty list",
-				k.Path, k.Tag.Get("default")), "write [] for that, or remove the key")
+			c.warn(fmt.Sprintf("%s has no value, so it has its default %s",
+				k.Path, k.Tag.Get("default")), "write [] for the empty list, or remove the key")
 		}
 	}
 	c.warnOfHostsAndProxies()
@@ -141,14 +141,12 @@ func (c *Config) decode(b []byte, file string) error {
 	if content == nil {
 		return err
 	}
-	useFormer, keyErr := c.checkKeys(content)
-	if err := errors.Join(err, keyErr); err != nil {
+	if err := errors.Join(err, c.checkKeys(content)); err != nil {
 		return err
 	}
 	if err := content.Decode(c); err != nil {
 		return err
 	}
-	useFormer()
 	c.noteLines("", content, filepath.Base(file))
 	return nil
 }
@@ -195,28 +193,17 @@ func (c *Config) FilesDir() string {
 }
 
 // checkKeys reports every invalid key and value of a file, and describes the valid values. The errors of the YAML package
-// contain names of Go types instead of keys. useFormer applies the keys with former names after all others.
-func (c *Config) checkKeys(content *yaml.Node) (useFormer func(), err error) {
-	e := keyChecker{config: c, keys: c.byPath(), values: map[string]reflect.Value{}}
+// contain names of Go types instead of keys.
+func (c *Config) checkKeys(content *yaml.Node) error {
+	e := keyChecker{config: c, keys: c.byPath()}
 	e.checkSection("", content)
-	return e.useFormer, errors.Join(e.errs...)
+	return errors.Join(e.errs...)
 }
 
 type keyChecker struct {
 	config *Config
 	keys   map[string]settings.Key
-	values map[string]reflect.Value // of the keys in the file
 	errs   []error
-}
-
-// useFormer applies the values of former keys. An empty list does not replace that of the current key.
-func (e *keyChecker) useFormer() {
-	for path, v := range e.values {
-		k := e.keys[path]
-		if _, both := e.values[k.Path]; k.Path != path && (!both || v.Kind() != reflect.Slice || v.Len() > 0) {
-			k.Value.Set(v)
-		}
-	}
 }
 
 func (e *keyChecker) addError(n *yaml.Node, path, format string, args ...any) {
@@ -236,8 +223,6 @@ func (e *keyChecker) checkSection(prefix string, n *yaml.Node) {
 			k.Value = reflect.New(k.Value.Type()).Elem()
 			if err := k.Decode(value); err != nil {
 				e.addError(value, path, "%w", err)
-			} else if value.ShortTag() != "!!null" || k.Path == path {
-				e.values[path] = k.Value
 			}
 		case e.hasSection(path):
 			e.checkSection(path+".", value)

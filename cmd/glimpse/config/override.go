@@ -22,14 +22,11 @@ import (
 // envPrefix is the prefix of all environment variables that change the configuration.
 const envPrefix = "GLIMPSE_"
 
-// byPath returns the keys by their paths, also by their former paths.
+// byPath returns the keys by their paths.
 func (c *Config) byPath() map[string]settings.Key {
 	all := map[string]settings.Key{}
 	for _, k := range settings.Keys(c) {
 		all[k.Path] = k
-		if former := k.Tag.Get("former"); former != "" {
-			all[former] = k
-		}
 	}
 	return all
 }

@@ -223,27 +223,15 @@ func TestStoreSecretsAreTakenAsWritten(t *testing.T) {
 	}
 }
 
-func TestEmptyFormerListMeansNoImport(t *testing.T) {
-	for _, c := range []struct {
-		file, set string
-		want      int // number of methods
-	}{
-		{"", "", 3},
-		{"api: {enabled_import_methods: []}", "", 0},
-		{"api: {enabled_import_methods: }", "", 3},
-		{"api: {enabled_import_methods: [web-download]}\nimport: {methods: []}", "", 1},
-		{"api: {enabled_import_methods: []}\nimport: {methods: [web-download, copy-image]}", "", 2},
-		{"api: {enabled_import_methods: []}\nimport: {max_parallel: 2}", "", 0},
-		{"", "api.enabled_import_methods=[]", 0},
-		{"api: {enabled_import_methods: []}", "import.methods=[web-download]", 1},
+// A node that ignored these keys would allow imports that the operator has turned off, or would not find its Swift.
+func TestRemovedKeysAreNamed(t *testing.T) {
+	for key, file := range map[string]string{
+		"api.enabled_import_methods": "api: {enabled_import_methods: []}",
+		"auth_address":               "stores: {main: {type: swift, auth_address: 'http://k/v3', user: 'p:u', key: k}}",
 	} {
-		var sets []string
-		if c.set != "" {
-			sets = []string{c.set}
-		}
-		got, err := Load(writeFile(t, c.file), nil, sets)
-		if err != nil || len(got.Import.Methods) != c.want {
-			t.Errorf("%q %s: %v %v", c.file, c.set, got.Import.Methods, err)
+		_, err := Load(writeFile(t, file), nil, nil)
+		if err == nil || !strings.Contains(err.Error(), key+": not a known key") {
+			t.Errorf("%s: %v", key, err)
 		}
 	}
 }

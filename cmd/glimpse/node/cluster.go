@@ -234,7 +234,6 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 	cl.handle(transport.CallCapacity, cl.capacity.Answer)
 	cl.handle(transport.CallFiller, capacity.Filler)
 	cl.handle(transport.CallReport, n.report)
-	cl.handle(transport.CallFormerStats, n.formerStats)
 	cl.handle(transport.CallHistory, n.activity.Answer)
 	cl.handle(transport.CallSupport, n.supportReport)
 	cl.handle(transport.CallDiagnosis, n.questions.answer)
@@ -330,7 +329,7 @@ func (cl *clusterNode) nodeRow(c config.Config) registry.NodeRow {
 		Role: n.Role.String(), State: n.State.String(), Stores: slices.Sorted(maps.Keys(c.Stores)), Lease: c.Registry.MaxStaleness,
 	}
 	//mutate:false TestSiteStartsWithoutItsDatabase
-	if c.Registry.OutageGrace > 0 { // nodes of 0.6.0 give an invalidation only the time of this lease
+	if c.Registry.OutageGrace > 0 { // saved records need each invalidation, however short max_staleness is
 		r.Lease = max(r.Lease, registry.InvalidationTime)
 	}
 	if n.Role == placement.Client {

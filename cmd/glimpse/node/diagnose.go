@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"net/http"
 	"slices"
 
-	"glimpse/cluster"
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/ops/diagnosis"
 	"glimpse/cmd/glimpse/ops/opsapi"
@@ -107,12 +105,8 @@ func (s statusSource) registerDiagnosis() {
 }
 
 // check makes a node check itself now.
-func (s statusSource) check(ctx context.Context, id string) (c status.Check, err error) {
-	c, err = ask.Node[status.Check](ctx, s.node.about(checkTopic), id, json.RawMessage(nil))
-	if errors.Is(err, cluster.ErrUnsupported) {
-		return c, errors.ErrUnsupported
-	}
-	return c, err
+func (s statusSource) check(ctx context.Context, id string) (status.Check, error) {
+	return ask.Node[status.Check](ctx, s.node.about(checkTopic), id, json.RawMessage(nil))
 }
 
 // comparedDatabase implements diagnosis.Database.

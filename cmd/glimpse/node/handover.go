@@ -54,7 +54,7 @@ func (c rebalancingCache) FetchFrom(ctx context.Context, o chunk.Object, index i
 
 // TakeOver fetches extents from another node. It stops when this node leaves the cluster.
 func (h *handover) TakeOver(ctx context.Context, from string) (cluster.TransferStats, error) {
-	h.roster.MarkDismissed(from) // only a drain sends this request, and nodes of 0.3.0 announce a drain in no other way
+	h.roster.MarkDismissed(from) // only a drain sends this request
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(h.transfers, cancel)()

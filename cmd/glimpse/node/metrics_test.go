@@ -2,8 +2,6 @@ package node
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"testing"
 
@@ -41,43 +39,6 @@ func TestMetricNamesAreStable(t *testing.T) {
 	for _, want := range []string{"glimpse_sent_bytes_total", "glimpse_cache_bytes", "glimpse_cache_evicted_bytes_total", "glimpse_chunk_verify_failures_total"} {
 		if !strings.Contains(strings.Join(described, " "), want) {
 			t.Errorf("%s is missing", want)
-		}
-	}
-}
-
-// Each former name has the values of the current one, and its former labels.
-func TestFormerMetricNamesAreExported(t *testing.T) {
-	reg := prometheus.NewRegistry()
-	for _, former := range formerMetrics {
-		reasons := slices.Collect(maps.Keys(former.reasons))
-		if reasons == nil {
-			reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: former.current}, func() float64 { return 7 }))
-			continue
-		}
-		v := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: former.current}, []string{"reason"})
-		for _, reason := range reasons {
-			v.WithLabelValues(reason).Set(7)
-		}
-		reg.MustRegister(v)
-	}
-	families, err := withFormerMetrics{reg}.Gather()
-	testkit.Must(t, err)
-	got := map[string]int{} // number of values by metric and label
-	for _, f := range families {
-		for _, m := range f.GetMetric() {
-			if m.GetGauge().GetValue() != 7 {
-				t.Errorf("%s: %v", f.GetName(), m)
-			}
-			id := f.GetName()
-			for _, l := range m.GetLabel() {
-				id += " " + l.GetName() + "=" + l.GetValue()
-			}
-			got[id]++
-		}
-	}
-	for _, id := range []string{"glimpse_peer_asks_total", "glimpse_peer_requests_total", "glimpse_peer_refused_total why=bad ask", "glimpse_peer_rejected_total reason=invalid_request", "glimpse_peer_hedges_total why=late"} {
-		if got[id] != 1 {
-			t.Errorf("%s: %d values in %v", id, got[id], got)
 		}
 	}
 }

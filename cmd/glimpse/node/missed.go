@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"glimpse/cluster/membership"
 	"glimpse/cluster/placement"
@@ -24,7 +23,7 @@ func (n *Node) openRoster() {
 	cl := n.cluster
 	cl.roster = roster.Open(roster.Config{
 		File: filepath.Join(n.config.DataDir, "known-nodes.json"), Label: n.config.Cluster.Label, Members: cl.members,
-		HasFailed: cl.hasFailed, AskFormer: cl.askForFailedNodes,
+		HasFailed: cl.hasFailed,
 		Ask: func(ctx context.Context, at placement.Node, question []byte) ([]byte, error) {
 			return cl.peers.Ask(ctx, at, transport.CallRoster, question)
 		},
@@ -49,22 +48,6 @@ func (cl *clusterNode) hasFailed(n placement.Node) bool {
 	return slices.ContainsFunc(cl.members.FailedNodes(), func(f membership.FailedNode) bool {
 		return f.ID == n.ID && f.Epoch == n.Epoch
 	})
-}
-
-// askForFailedNodes returns the failures that a node of 0.3.0 has seen. It does not know which start of a node has failed.
-func (cl *clusterNode) askForFailedNodes(ctx context.Context, n placement.Node) (failed []roster.Entry, err error) {
-	b, err := cl.peers.Ask(ctx, n, transport.CallReport, nil)
-	if err != nil {
-		return nil, err
-	}
-	r, err := status.Decode(b)
-	for _, f := range r.Failed {
-		failed = append(failed, roster.Entry{
-			ID: f.ID, Name: f.Name, Zone: f.Zone, Client: f.Role == placement.Client.String(),
-			Fate: roster.Failed, Since: time.Now().Unix() - f.Age,
-		})
-	}
-	return failed, err
 }
 
 var missedStates = map[roster.Fate]string{roster.Missing: status.Missing, roster.Failed: status.Failed, roster.Stopped: status.Stopped}

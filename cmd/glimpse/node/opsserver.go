@@ -160,7 +160,7 @@ func newMonitoringServer(ctx context.Context, address string, reg *prometheus.Re
 }
 
 func metricsHandler(reg *prometheus.Registry) http.Handler {
-	return promhttp.HandlerFor(withFormerMetrics{reg}, promhttp.HandlerOpts{MaxRequestsInFlight: 8})
+	return promhttp.HandlerFor(reg, promhttp.HandlerOpts{MaxRequestsInFlight: 8})
 }
 
 // health answers health checks. They have short timeouts, so it never waits for other services.

@@ -95,8 +95,6 @@ func (n *Node) askForRenewal[A any](ctx context.Context, id, topic string, quest
 	switch {
 	case err == nil:
 		return answer, ""
-	case errors.Is(err, cluster.ErrUnsupported):
-		return answer, "it runs an earlier version"
 	case errors.Is(err, cluster.ErrUnreachable), ctx.Err() != nil:
 		return answer, "it does not answer"
 	}

@@ -25,7 +25,7 @@ func TestNodeKeepsWorkingSecretUntilServerRefusesIt(t *testing.T) {
 	t.Run("Swift", func(t *testing.T) {
 		s, k := testenv.SwiftKeystone(t), testenv.Keystone(t)
 		change := k.AddServiceUser(t, "changing-swift", "f1rst")
-		config := `{default_store: s, cache: {memory: {size: 128MiB}}, stores: {s: {type: swift, auth_address: "` +
+		config := `{default_store: s, cache: {memory: {size: 128MiB}}, stores: {s: {type: swift, auth_url: "` +
 			k.URL + `", container: changing, create_container_on_put: true,
 			large_object_chunk_size: 8MiB, user: "service:changing-swift", key: %s}}}`
 		changeSecretOnNodeFirst(t, config, "f1rst", func(key string) { change(key); s.InvalidateTokens(t) }, upload)

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"time"
 
@@ -87,15 +86,6 @@ func (n *Node) report(ctx context.Context, question []byte) ([]byte, error) {
 		return answer(ctx, question)
 	}
 	return n.status.Encode(transport.MaxAnswer)
-}
-
-// formerStats answers nodes of 6a90564.
-func (n *Node) formerStats(context.Context, []byte) ([]byte, error) {
-	r := n.status.NodeReport()
-	return json.Marshal(map[string]any{
-		"MemoryBytes": r.Cache.Memory, "DiskBytes": r.Cache.Disk, "SentMemory": r.Traffic.OwnCache, "SentOrigin": r.Traffic.Clients - r.Traffic.OwnCache,
-		"TakenBytes": r.Received, "GivenBytes": r.HandedOver, "Handover": r.Activity,
-	})
 }
 
 func (s statusSource) traffic() status.Traffic {

@@ -11,7 +11,6 @@ import (
 	"runtime/debug"
 	"sync"
 
-	"glimpse/cluster"
 	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/ops/status"
 	"glimpse/registry/base/secret"
@@ -95,11 +94,7 @@ func (n *Node) fetchSupportReport(ctx context.Context, id string) ([]byte, error
 	if !ok {
 		return nil, errors.New("the node has left the cluster")
 	}
-	report, err := n.cluster.peers.Ask(ctx, at, transport.CallSupport, nil)
-	if errors.Is(err, cluster.ErrUnsupported) {
-		err = errors.New("the version of the node does not support reports")
-	}
-	return report, err
+	return n.cluster.peers.Ask(ctx, at, transport.CallSupport, nil)
 }
 
 func (p *programInfo) countDroppedLines() float64 {

@@ -38,14 +38,11 @@ const seeFailures = "`glimpse transfers --outcome failed` lists the failures, an
 // ownProblems are the series of ownKinds.
 const ownProblems = `glimpse_problems{kind=~"` + ownKinds + `"}`
 
-var failedRequests = requestRate(`, result="failed"`, `, code=~"5.."`)
+var failedRequests = requestRate(`, result="failed"`)
 
-// requestRate uses the histogram only for nodes of 0.6.0 and earlier, because it also counts the faults of users'
-// own servers. The arguments are further matchers.
-func requestRate(counter, histogram string) string {
-	return `sum by (job, route) (rate(glimpse_http_requests_total{route!~"/.*"` + counter + `}[5m])
-    or rate(glimpse_http_request_seconds_count{route!~"/.*"` + histogram + `}[5m])
-    unless on (job, instance) glimpse_http_requests_total)`
+// requestRate returns the rate of each route of the API. The argument has further matchers.
+func requestRate(matchers string) string {
+	return `sum by (job, route) (rate(glimpse_http_requests_total{route!~"/.*"` + matchers + `}[5m]))`
 }
 
 // alerts are few, because each one must be worth the time of an operator. Each expression keeps the
@@ -82,7 +79,7 @@ or max by (job) (` + ownProblems + `) > 0`,
 		name: "GlimpseErrors", severity: critical, wait: "5m",
 		nodes: `rate(glimpse_http_requests_total{route!~"/.*", result="failed"}[5m])`,
 		// Many successful lists must not hide that all downloads fail.
-		expr:    failedRequests + "\n  / " + requestRate("", "") + " > 0.05\nand " + failedRequests + " > 0.02",
+		expr:    failedRequests + "\n  / " + requestRate("") + " > 0.05\nand " + failedRequests + " > 0.02",
 		summary: "{{ $value | humanizePercentage }} of the requests {{ $labels.route }} to {{ $labels.job }} fail",
 		description: "Glimpse answers with a status of 500 or above. `glimpse top` names a part that fails. " +
 			seeFailures + " The log lines with msg=request and the level error or warn name all other reasons.",
@@ -105,12 +102,10 @@ or max by (job) (` + ownProblems + `) > 0`,
 	},
 	{
 		// One short outage is no reason to wake somebody up. From the second outage on, short recoveries don't end the
-		// alert. Only nodes of 0.3.0 need the second metric, whose increase outlasts the outage.
+		// alert.
 		name: "GlimpseDatabaseUnavailable", severity: critical, wait: "3m", nodes: "glimpse_registry_unavailable",
 		expr: `max by (job) (glimpse_registry_unavailable) > 0
-or max by (job) (max_over_time(glimpse_registry_unavailable[2m]) > 0 and changes(glimpse_registry_unavailable[10m]) > 2)
-or sum by (job) (increase(glimpse_registry_stale_total[2m])
-  unless on (job, instance) last_over_time(glimpse_registry_unavailable[2m])) > 0`,
+or max by (job) (max_over_time(glimpse_registry_unavailable[2m]) > 0 and changes(glimpse_registry_unavailable[10m]) > 2)`,
 		summary: "The database of {{ $labels.job }}, or the Glance behind it, does not answer",
 		description: "Images in use stay available for registry.outage_grace (5 minutes by default), then all requests fail. Restore " +
 			"the database or the connection to it. Don't restart the nodes: they continue by themselves.",
@@ -192,12 +187,8 @@ or min by (job, instance) (up{job=~"glimpse.*"}) == 0 and on (job) sum by (job) 
 			"the log of the kernel. " + seeFailures,
 	},
 	{
-		// Nodes of 0.6.0 and earlier have only the second histogram.
 		name: "GlimpseSlowDownloads", severity: warning, wait: "15m", nodes: ownProblems,
-		expr: `histogram_quantile(0.9, sum by (job, le) (rate(glimpse_first_byte_seconds_bucket[10m]))) > 2
-or histogram_quantile(0.9, sum by (job, le) (
-  rate(glimpse_http_request_seconds_bucket{route="GET /v2/images/{id}/file", code=~"2..|307"}[10m])
-  unless on (job, instance) glimpse_first_byte_seconds_bucket)) > 2`,
+		expr:    `histogram_quantile(0.9, sum by (job, le) (rate(glimpse_first_byte_seconds_bucket[10m]))) > 2`,
 		summary: "Downloads from {{ $labels.job }} begin late",
 		description: "One download in ten waits {{ $value | humanizeDuration }} or longer for its first byte. " +
 			"`glimpse transfers --slower 2s` shows what the downloads waited for. If the stores are slow, queue " +
@@ -247,10 +238,8 @@ or max by (job, instance) (min_over_time(` + ownProblems + `[30m])) > 0
 			"notifications.max_queued events waited, or it refused them. Repair the receiver. The log of the nodes has the reason.",
 	},
 	{
-		// Nodes of 0.3.0 have only the second metric.
 		name: "GlimpseCertificateExpires", severity: warning, wait: "1h",
-		expr: `min by (job, instance, key) (glimpse_certificate_seconds) < 28 * 86400
-or min by (job, instance) (glimpse_cluster_certificate_seconds) < 28 * 86400 unless on (job, instance) glimpse_certificate_seconds`,
+		expr:        `min by (job, instance, key) (glimpse_certificate_seconds) < 28 * 86400`,
 		summary:     "The certificate {{ $labels.key }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}",
 		description: "After that, the connections that use it fail. The label key names its file in the configuration, and `glimpse top` says how to renew it.",
 	},
@@ -272,12 +261,8 @@ or max by (job, instance) (` + ownProblems + `) > 0`,
 			"the path, the nodes and the remedy.",
 	},
 	{
-		// The estimate in the first part is for nodes of 0.6.0 and earlier. It also counts the first read of an image.
 		name: "GlimpseCacheTooSmall", severity: warning, wait: "15m", nodes: ownProblems,
-		expr: `sum by (job) (rate(glimpse_origin_read_bytes_total{for="fill"}[6h])) > 0.5 * sum by (job) (rate(glimpse_sent_bytes_total[6h]))
-and sum by (job) (rate(glimpse_cache_evicted_bytes_total{tier="disk"}[6h])) > 1e6
-unless on (job) ` + ownProblems + `
-or max by (job) (` + ownProblems + `) > 0`,
+		expr:        `max by (job) (` + ownProblems + `) > 0`,
 		summary:     "The cache of {{ $labels.job }} is too small for the images in use",
 		description: "The image stores send evicted data again. Increase cache.disk.size or add nodes.",
 	},

@@ -143,7 +143,7 @@ var dashboardRows = []row{
 		{
 			title: "Failed requests", unit: "reqps", width: 8, stack: true,
 			description: "Answers with a status of 500 or above. glimpse transfers and the log have the reasons.",
-			queries:     []query{{requests(`, result="failed"`, `, code=~"5.."`), "{{route}}"}},
+			queries:     []query{{requests(`, result="failed"`), "{{route}}"}},
 		},
 		{
 			title: "Faults", unit: "short", width: 8,
@@ -183,7 +183,7 @@ var dashboardRows = []row{
 	{"How is it used?", []panel{
 		{
 			title: "Requests by operation", unit: "reqps", width: 8, stack: true,
-			queries: []query{{requests("", ""), "{{route}}"}},
+			queries: []query{{requests(""), "{{route}}"}},
 		},
 		{
 			title: "Downloads by node", unit: "binBps", width: 8, stack: true,
@@ -227,17 +227,12 @@ func featurePanels(f feature, adjective string) []panel {
 
 // firstByte returns the time in which a share of the downloads begins.
 func firstByte(share string) string {
-	quantile := func(buckets string) string {
-		return `histogram_quantile(` + share + `, sum by (le) (rate(` + buckets + rate + `)))`
-	}
-	return quantile(`glimpse_first_byte_seconds_bucket`) + "\nor " + // nodes of 0.6.0 have only the second metric
-		quantile(`glimpse_http_request_seconds_bucket{route="GET /v2/images/{id}/file", code=~"2..|307"}`)
+	return `histogram_quantile(` + share + `, sum by (le) (rate(glimpse_first_byte_seconds_bucket` + rate + `)))`
 }
 
-// requests returns the rates of the routes in use. Nodes of 0.6.0 have only the histogram, which misses first requests.
-func requests(result, code string) string {
-	return `sum by (route) (sum without (result) (rate(glimpse_http_requests_total{route!~"/.*"` + result + `}` + rate +
-		`)) or sum without (code) (rate(glimpse_http_request_seconds_count{route!~"/.*"` + code + `}` + rate + `))) > 0`
+// requests returns the rates of the routes in use. The argument has further matchers.
+func requests(matchers string) string {
+	return `sum by (route) (rate(glimpse_http_requests_total{route!~"/.*"` + matchers + `}` + rate + `)) > 0`
 }
 
 // checkPanels returns an error for each metric or label that does not exist.

@@ -41,8 +41,8 @@ tests:
   - name: one request in eleven fails
     interval: 1m
     input_series:
-      - {series: 'glimpse_http_request_seconds_count{job="glimpse", instance="a", route="GET /v2/images", code="200"}', values: '0+600x30'}
-      - {series: 'glimpse_http_request_seconds_count{job="glimpse", instance="a", route="GET /v2/images", code="503"}', values: '0+60x30'}
+      - {series: 'glimpse_http_requests_total{job="glimpse", instance="a", route="GET /v2/images", result="answered"}', values: '0+600x30'}
+      - {series: 'glimpse_http_requests_total{job="glimpse", instance="a", route="GET /v2/images", result="failed"}', values: '0+60x30'}
     promql_expr_test:
       - expr: 'ALERTS{alertstate="firing"}'
         eval_time: 12m
@@ -51,16 +51,16 @@ tests:
   - name: a load balancer checks a draining node
     interval: 1m
     input_series:
-      - {series: 'glimpse_http_request_seconds_count{job="glimpse", instance="a", route="/healthcheck", code="503"}', values: '0+600x30'}
-      - {series: 'glimpse_http_request_seconds_count{job="glimpse", instance="a", route="GET /v2/images", code="200"}', values: '0+60x30'}
+      - {series: 'glimpse_http_requests_total{job="glimpse", instance="a", route="/healthcheck", result="failed"}', values: '0+600x30'}
+      - {series: 'glimpse_http_requests_total{job="glimpse", instance="a", route="GET /v2/images", result="answered"}', values: '0+60x30'}
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 25m}
 
   - name: the database does not answer, and that of another cluster only for a moment
     interval: 1m
     input_series:
-      - {series: 'glimpse_registry_stale_total{job="glimpse", instance="a"}', values: '7x5 8+60x10'}
-      - {series: 'glimpse_registry_stale_total{job="glimpse-2", instance="b"}', values: '0x5 30x10'}
+      - {series: 'glimpse_registry_unavailable{job="glimpse", instance="a"}', values: '0x5 1x10'}
+      - {series: 'glimpse_registry_unavailable{job="glimpse-2", instance="b"}', values: '0x5 1 0x10'}
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 8m}
       - expr: 'ALERTS{alertstate="firing"}'
@@ -141,10 +141,10 @@ tests:
   - name: downloads begin late
     interval: 1m
     input_series:
-      - {series: 'glimpse_http_request_seconds_bucket{job="glimpse", instance="a", route="GET /v2/images/{id}/file", code="200", le="0.512"}', values: '0+30x60'}
-      - {series: 'glimpse_http_request_seconds_bucket{job="glimpse", instance="a", route="GET /v2/images/{id}/file", code="200", le="2.048"}', values: '0+40x60'}
-      - {series: 'glimpse_http_request_seconds_bucket{job="glimpse", instance="a", route="GET /v2/images/{id}/file", code="200", le="8.192"}', values: '0+60x60'}
-      - {series: 'glimpse_http_request_seconds_bucket{job="glimpse", instance="a", route="GET /v2/images/{id}/file", code="200", le="+Inf"}', values: '0+60x60'}
+      - {series: 'glimpse_first_byte_seconds_bucket{job="glimpse", instance="a", le="0.512"}', values: '0+30x60'}
+      - {series: 'glimpse_first_byte_seconds_bucket{job="glimpse", instance="a", le="2.048"}', values: '0+40x60'}
+      - {series: 'glimpse_first_byte_seconds_bucket{job="glimpse", instance="a", le="8.192"}', values: '0+60x60'}
+      - {series: 'glimpse_first_byte_seconds_bucket{job="glimpse", instance="a", le="+Inf"}', values: '0+60x60'}
     promql_expr_test:
       - expr: 'ALERTS{alertstate="firing"}'
         eval_time: 30m
@@ -204,16 +204,6 @@ tests:
         exp_samples: [{labels: 'ALERTS{alertname="GlimpseEventsDropped", alertstate="firing", job="glimpse", target="rabbitmq", severity="warning"}', value: 1}]
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 30m}
 
-  - name: a certificate expires in 12 days
-    interval: 1m
-    input_series:
-      - {series: 'glimpse_cluster_certificate_seconds{job="glimpse", instance="a"}', values: '1036800x90'}
-      - {series: 'glimpse_cluster_certificate_seconds{job="glimpse", instance="b"}', values: '9999999x90'}
-    promql_expr_test:
-      - expr: 'ALERTS{alertstate="firing"}'
-        eval_time: 70m
-        exp_samples: [{labels: 'ALERTS{alertname="GlimpseCertificateExpires", alertstate="firing", job="glimpse", instance="a", severity="warning"}', value: 1}]
-
   - name: a firewall separates a node from the others
     interval: 1m
     input_series:
@@ -227,22 +217,11 @@ tests:
   - name: the disk caches evict data that clients need
     interval: 1m
     input_series:
-      - {series: 'glimpse_origin_read_bytes_total{job="glimpse", instance="a", store="main", for="fill"}', values: '0+600000000x500'}
-      - {series: 'glimpse_sent_bytes_total{job="glimpse", instance="a", tier="origin"}', values: '0+900000000x500'}
-      - {series: 'glimpse_cache_evicted_bytes_total{job="glimpse", instance="a", tier="disk"}', values: '0+600000000x500'}
+      - {series: 'glimpse_problems{job="glimpse", instance="a", kind="cache_too_small"}', values: '1x30'}
     promql_expr_test:
       - expr: 'ALERTS{alertstate="firing"}'
-        eval_time: 450m
+        eval_time: 20m
         exp_samples: [{labels: 'ALERTS{alertname="GlimpseCacheTooSmall", alertstate="firing", job="glimpse", severity="warning"}', value: 1}]
-
-  - name: a new cache fills
-    interval: 1m
-    input_series:
-      - {series: 'glimpse_origin_read_bytes_total{job="glimpse", instance="a", store="main", for="fill"}', values: '0+600000000x500'}
-      - {series: 'glimpse_sent_bytes_total{job="glimpse", instance="a", tier="origin"}', values: '0+600000000x500'}
-      - {series: 'glimpse_cache_evicted_bytes_total{job="glimpse", instance="a", tier="disk"}', values: '0x500'}
-    promql_expr_test:
-      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 450m}
 
   - name: a cluster misses a node until it is forgotten, while Prometheus still has its target
     interval: 1m
@@ -293,10 +272,9 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: 'ALERTS{alertname="GlimpseCacheDiskFailing", alertstate="firing", job="glimpse", instance="a", severity="warning"}', value: 1}]
 
-  - name: a certificate with two metrics raises one alert
+  - name: one of two certificates expires
     interval: 1m
     input_series:
-      - {series: 'glimpse_cluster_certificate_seconds{job="glimpse", instance="a"}', values: '2000000x90'}
       - {series: 'glimpse_certificate_seconds{job="glimpse", instance="a", key="cluster.tls.cert"}', values: '2000000x90'}
       - {series: 'glimpse_certificate_seconds{job="glimpse", instance="a", key="listen.tls.cert"}', values: '9999999x90'}
     promql_expr_test:

@@ -25,7 +25,7 @@
 //
 // # The last release
 //
-// TestBehaviourMatchesLastRelease builds the newest commit that CHANGELOG.md names. This version and
+// TestBehaviourMatchesLastRelease builds the newest release in bench/testenv/release.go. This version and
 // the present one receive the same sequences, and further ones for the extensions of the API and for
 // the names of objects in folders, S3 and Swift.
 //

@@ -59,11 +59,11 @@ func TestCachesOfChosenZonesGetImageAndShrinkUnderLoad(t *testing.T) {
 	setSizes("32MiB", "20MiB")
 	west.Signal(syscall.SIGHUP)
 	testkit.WaitUntil(t, "smaller caches", func() bool {
-		return readMetric(t, west, `glimpse_slabs{state="all"}`) == 8 && onDisk() <= 20<<20
+		return readMetric(t, west, `glimpse_cache_buffers{state="all"}`) == 8 && onDisk() <= 20<<20
 	})
 	setSizes("128MiB", "1GiB")
 	west.Signal(syscall.SIGHUP)
 	testkit.WaitUntil(t, "the whole image again", func() bool {
-		return readMetric(t, west, `glimpse_slabs{state="all"}`) == 32 && onDisk() >= size
+		return readMetric(t, west, `glimpse_cache_buffers{state="all"}`) == 32 && onDisk() >= size
 	})
 }

@@ -51,7 +51,7 @@ func TestRejectedPeersAreCountedAndLogged(t *testing.T) {
 	refused(nodes[0], "incomplete_request", "connection closed before a complete request")
 
 	// Each reason has a value under the former name of the metric.
-	if v := readMetric(t, nodes[0], `glimpse_peer_refused_total{why="no request"}`); v == 0 {
+	if v := readMetric(t, nodes[0], `glimpse_peer_rejected_total{reason="incomplete_request"}`); v == 0 {
 		t.Error("the former metric counts nothing")
 	}
 	if _, text := on(t, nodes[0].Ops).text("GET", "/metrics", ""); strings.Contains(text, `why=""`) {

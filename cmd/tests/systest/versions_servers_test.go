@@ -376,9 +376,11 @@ func (r *upgrade) quietOf(n *testenv.Node) {
 	t.Helper()
 	_, told := on(t, n.Ops).text("GET", "/metrics", "")
 	for _, zero := range []string{
-		`glimpse_peer_failures_total{why="garbage"}`, `glimpse_peer_failures_total{why="damaged"}`, `glimpse_peer_failures_total{why="refused"}`,
-		`glimpse_peer_refused_total{why="bad ask"}`, `glimpse_peer_refused_total{why="garbled gossip"}`,
-		`glimpse_lease_silent_total`,
+		`glimpse_peer_request_failures_total{reason="invalid_response"}`,
+		`glimpse_peer_request_failures_total{reason="wrong_checksum"}`,
+		`glimpse_peer_request_failures_total{reason="refused"}`,
+		`glimpse_peer_rejected_total{reason="invalid_request"}`, `glimpse_peer_rejected_total{reason="invalid_gossip"}`,
+		`glimpse_invalidations_unconfirmed_total`,
 	} {
 		if !strings.Contains(told, "\n"+zero+" 0\n") {
 			_, is, _ := strings.Cut(told, "\n"+zero)

@@ -14,7 +14,6 @@
 //   - No peer can order a deletion. Delete and Abort never travel. A peer names an upload, and the worker asks the database
 //     what may happen to the object; see registry.Disposer.
 //   - A node on a hypervisor may only ask whether a location in the database is in use, and which object it has.
-//     Workers of 0.5.0 decline that too.
 //   - A worker writes only for a running upload of the calling node, and asks the database again before the commit.
 //   - Credentials and tokens of users never travel. A URL travels without its credentials, and the receiver reads them from
 //     the database. A location with the credentials of a user is used only with the configuration of this node.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"glimpse/backends"
@@ -12,8 +11,6 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/base/pause"
 )
-
-var errEarlierVersion = fmt.Errorf("%w: the node of the store runs an earlier version", errors.ErrUnsupported)
 
 // OpenCopy is a twins.OpenRemote. Only the id of the location travels, and the worker reads its URL from the database.
 func (s *Service) OpenCopy(ctx context.Context, l registry.ImageLocation, store, holder string) (twins.Copy, error) {
@@ -41,8 +38,6 @@ func (s *Service) OpenCopy(ctx context.Context, l registry.ImageLocation, store,
 			if r.link.close(); r.answer.Failure != nil && errors.Is(err, twins.ErrNoNode) {
 				err = r.answer.Failure
 			}
-		case errors.As(r.refusal, new(declinedError)): // this version never declines the call
-			err = errEarlierVersion
 		}
 	}
 	if found == nil {

@@ -2,8 +2,6 @@ package farstore
 
 import (
 	"context"
-	"errors"
-	"net"
 	"testing"
 
 	"glimpse/bench/testkit"
@@ -42,24 +40,6 @@ func TestHypervisorMakesNoWorkerWriteATestObject(t *testing.T) {
 			}
 		}
 		c.Close()
-	}
-}
-
-func TestEarlierWorkerDiffersFromAbsentOne(t *testing.T) {
-	s, _ := newMemorySites(t)
-	caller := s.store.(*Store).service
-	s.down = true
-	if _, err := caller.OpenCopy(t.Context(), registry.ImageLocation{}, "far", ""); !errors.Is(err, twins.ErrNoNode) {
-		t.Errorf("absent: %v", err)
-	}
-	near, far := net.Pipe()
-	worker := newLink(t.Context(), far, testkit.WaitLimit)
-	defer worker.close()
-	testkit.Must(t, worker.send(t.Context(), message{Op: opCopy, Declined: "its configuration lacks the store"}, nil))
-	caller.cfg.Dial = func(context.Context, registry.NodeRow) (net.Conn, error) { return near, nil }
-	_, err := caller.OpenCopy(t.Context(), registry.ImageLocation{}, "far", "")
-	if !errors.Is(err, errors.ErrUnsupported) {
-		t.Errorf("earlier: %v", err)
 	}
 }
 

@@ -26,8 +26,8 @@ type openCopy struct {
 	MustSucceed bool
 }
 
-// openCopies returns the requests of the tasks that still wait for all their stores. The task of a node of 0.4.0 doesn't
-// count, because such a node can't write to other zones.
+// openCopies returns the requests of the tasks that still wait for all their stores. A stored task from the time
+// before copy jobs doesn't count until a node has resumed it, because it has no jobs for other zones.
 func openCopies(x *registry.Imports) (all []openCopy) {
 	for _, t := range x.Tasks {
 		p := parametersOf(t.Task)

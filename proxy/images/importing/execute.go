@@ -180,7 +180,7 @@ func (s *Service) writeAsUser(ctx context.Context, j *job, p parameters, stores 
 }
 
 // renameStaged gives the data Glance's name where the staging has prevented that: it could not know whether the import
-// keeps its object, or a node of 0.3.0 has done it. The import also succeeds without the name.
+// keeps its object, or the stored data has a random name. The import also succeeds without the name.
 func (s *Service) renameStaged(ctx context.Context, j *job, p parameters) error {
 	if p.method != GlanceDirect {
 		return nil

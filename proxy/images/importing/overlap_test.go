@@ -95,38 +95,6 @@ func (s *site) addTask(m image.Image, node, store string) registry.TaskRun {
 	return run
 }
 
-// A node of 0.4.0 ends its task without a look at the others: it removes the lock, and empties the list of stores.
-func TestCopyContinuesAfterTheTaskOfAnEarlierVersion(t *testing.T) {
-	for _, copyEnds := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			s := newSite(t)
-			s.configure = func(c *Config) { c.Poll, c.LeaseRenew = 5*time.Second, 20*time.Second }
-			n := s.start("n1")
-			m := n.active()
-			old := s.addTask(m, "old", "third")
-			s.change(m.ID, func(x *registry.Imports) { x.Image.Properties[lockProperty] = old.ID })
-			s.stores["second"].held.Store(true)
-			id := n.copyTo(m, "second")
-			s.waitForWrite("second")
-			old.Status = registry.TaskSuccess
-			_, err := s.reg.EndTask(t.Context(), old, func(x *registry.Imports) error {
-				delete(x.Image.Properties, lockProperty)
-				setListed(x.Image, importingProperty, nil)
-				return nil
-			})
-			testkit.Must(t, err)
-			s.stores["second"].held.Store(!copyEnds)
-			time.Sleep(15 * time.Second)
-			m = s.get(m.ID)
-			if copyEnds {
-				checkImported(t, m, image.Active, "main", "second")
-			} else if m.Properties[lockProperty] != id || m.Properties[importingProperty] != "second" {
-				t.Errorf("clients see %v", m.Properties)
-			}
-		})
-	}
-}
-
 func TestAbsentFirstStoreDelaysNoOther(t *testing.T) {
 	s := newZonedSite(t)
 	s.web.data = data

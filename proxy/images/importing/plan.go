@@ -10,8 +10,7 @@ import (
 	"glimpse/registry/image"
 )
 
-// sinceCopyJobs is the Node of tasks that every node with copy jobs may run. Nodes of 0.4.0 and before take it for the id of
-// another node. They would write all stores themselves, and know no tasks that share a lock.
+// sinceCopyJobs is the Node of tasks that every node may run. Databases contain this value, and the last release reads it.
 const sinceCopyJobs = "+jobs"
 
 // errParked ends the run of a task that waits. The end of a job, or the time, makes a node claim the task again.
@@ -93,12 +92,8 @@ func (pl planner) shareLock() error {
 	if err := pl.j.checkLease(x); err != nil {
 		return err
 	}
-	holder, locked := x.Image.Properties[lockProperty]
-	switch {
-	case !locked && pl.p.method == CopyImage: // a node of 0.4.0 has ended the task that this one joined
-		x.Image.Properties[lockProperty] = pl.j.ID
 	//mutate:false TestGlanceKeepsTheLockThatItHasTaken
-	case x.Task(holder) == nil:
+	if x.Task(x.Image.Properties[lockProperty]) == nil {
 		return errTakenOver
 	}
 	for _, t := range x.Tasks {
@@ -143,10 +138,6 @@ func (pl planner) decide() (next step, err error) {
 	//mutate:replace TestPlanFollowsRecordAndJobs failed+len(missing) < len(p.stores) => true
 	if m.Status == image.Importing && !p.mustSucceed && failed+len(missing) < len(p.stores) && onlySites {
 		err = m.SetStatus(image.Active)
-	}
-	// A node of 0.4.0 may run the task with the lock. The end of that task wakes no other one.
-	if holder := pl.x.Task(m.Properties[lockProperty]); holder.ID != pl.j.ID && holder.Lease != "" {
-		return pl.park(pl.cfg.Poll), err
 	}
 	return pl.park(pl.cfg.Patience / checksInPatience), err
 }

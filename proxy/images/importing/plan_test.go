@@ -76,7 +76,7 @@ func TestPlanFollowsRecordAndJobs(t *testing.T) {
 		"deactivated":             {given{valid, storeFar, optional, func(s *scene) { s.x.Image.Status = image.Deactivated }}, waits},
 		"hidden from 0.4.0":       {given{func(s *scene) { s.addTask("b", "").Node = "" }}, waits + " b.node=+jobs"},
 		"task of one node":        {given{func(s *scene) { s.addTask("b", "").Node = "n2" }}, waits},
-		"holder runs":             {given{runningHolder}, "a.due=5s"},
+		"holder runs":             {given{runningHolder}, waits},
 		"holder converts":         {given{noJob, storeConverts, runningHolder}, "a.due=5s"},
 		"holder is parked":        {given{noJob, storeConverts, taskB("third"), lockOf("b")}, "converts lock=a"},
 		"file is being copied":    {given{storeConverts}, waits},

@@ -82,7 +82,7 @@ func (s *Service) tryImport(ctx context.Context, r Request) (registry.Task, erro
 		return registry.Task{}, err
 	}
 	j := s.newJob(r, stores)
-	//mutate:replace TestEarlierVersionsClaimNoWorkOfZones found.Shared || s.involvesZones(m, stores) => false
+	//mutate:replace TestWorkOfZonesIsMarkedForAllNodes found.Shared || s.involvesZones(m, stores) => false
 	if found.Shared || s.involvesZones(m, stores) {
 		j.Node = sinceCopyJobs
 	}

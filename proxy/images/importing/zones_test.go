@@ -305,7 +305,7 @@ func TestInterruptedCopyContinuesAtTheSameByte(t *testing.T) {
 	})
 }
 
-func TestEarlierVersionsClaimNoWorkOfZones(t *testing.T) {
+func TestWorkOfZonesIsMarkedForAllNodes(t *testing.T) {
 	s := newZonedSite(t)
 	n := s.start("main")
 	m := n.active()

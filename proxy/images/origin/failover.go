@@ -35,7 +35,7 @@ type failover struct {
 
 	detour     detour
 	detoured   []int64    // locations for which other nodes were asked
-	needsOwner bool       // a node can't read for others, for example because it runs 0.5.0
+	needsOwner bool       // a node can't read for others, for example because it lacks the manifest
 	better     *candidate // has answered while the current one was silent
 }
 

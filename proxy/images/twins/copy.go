@@ -35,7 +35,7 @@ type Copy interface {
 }
 
 // OpenRemote opens a copy on another node: on the holder of a file, or else on a node with the store ("": unknown).
-// errors.ErrUnsupported says that the nodes run an earlier version, and ErrNoNode that none of them has answered.
+// errors.ErrUnsupported says that the nodes can't identify the object, and ErrNoNode that none of them has answered.
 type OpenRemote func(ctx context.Context, l registry.ImageLocation, store, holder string) (Copy, error)
 
 // ErrNoNode is also backends.ErrUnavailable.

@@ -209,7 +209,7 @@ func TestURLOfAUserBlocksNoDeletion(t *testing.T) {
 	c.expect("delete")
 }
 
-func TestNodeOfEarlierVersionMeansDoubt(t *testing.T) {
+func TestUnidentifiedFarObjectMeansDoubt(t *testing.T) {
 	for want, answer := range map[string]error{"doubt": errors.ErrUnsupported, "delete": ErrNoNode} {
 		c := newCloud(t, imageID, "far", "third")
 		c.guard.Remote = func(context.Context, registry.ImageLocation, string, string) (Copy, error) { return nil, answer }

@@ -104,7 +104,7 @@ func (g *Guard) measure(ctx context.Context, l registry.ImageLocation) compariso
 	if err == nil {
 		size = other.Facts().Size
 		other.Close()
-	} else if errors.Is(err, errors.ErrUnsupported) { // web servers and nodes of earlier versions tell only the size
+	} else if errors.Is(err, errors.ErrUnsupported) { // web servers tell only the size
 		size, err = g.statInTime(ctx, l)
 	}
 	if err != nil {

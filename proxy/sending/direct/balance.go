@@ -17,7 +17,7 @@ const (
 type terms struct {
 	// DeclineFrom is the load from which another target is better. 0: the target never declines.
 	DeclineFrom int `json:"decline_from,omitempty"`
-	// Slowdown and First are the values on which the choice relies. Nodes of 0.5.0 neither send nor check them.
+	// Slowdown and First are the values on which the choice relies.
 	Slowdown float64 `json:"slowdown,omitempty"`
 	First    bool    `json:"first,omitempty"`
 }

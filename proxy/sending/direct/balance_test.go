@@ -98,28 +98,6 @@ func TestSlowNodeGetsItsShareOfFirstStorm(t *testing.T) {
 	}
 }
 
-func TestFormerVersionGetsSamplesReadsAndLoad(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newNodes(1)
-		n := c.nodes[0]
-		n.cfg.Locate, n.cfg.Link = ownsAll, &testLink{needs: time.Hour}
-		c.download(t, largeDownload())
-		ask := func(fields string) (a answer) {
-			text, err := n.Answer(t.Context(), []byte(`{"ticket": "0123456789abcdef", "network": "0.0.0.0/0", "client": "10.0.0.9",
-				"data": {"key": "key", "size": 67108864}, `+fields+`}`))
-			testkit.Must(t, err)
-			testkit.Must(t, json.Unmarshal(text, &a))
-			return a
-		}
-		if a := ask(`"places": [0, 1]`); a.Load != 1 || !a.Reads || a.Samples != (samples{Owned: 3}) {
-			t.Errorf("the offer is %+v", a)
-		}
-		if !ask(`"announce": true, "decline_from": 1`).Declined || ask(`"announce": true, "decline_from": 2`).Ticket == "" {
-			t.Error("the load alone must decide about an announcement")
-		}
-	})
-}
-
 func TestQuestionWithWrongPlacesIsRefused(t *testing.T) {
 	for _, places := range [][]int64{{-1}, {0, 100}, make([]int64, sampleCount+1)} {
 		text, err := json.Marshal(question{Key: "0123456789abcdef", Data: Data{Key: "key", Size: 100}, Places: places})

@@ -1,7 +1,6 @@
 package direct
 
 import (
-	"context"
 	"encoding/json"
 	"maps"
 	"net/netip"
@@ -157,31 +156,13 @@ func TestSilentNodeIsNotChosenAndDelaysFewClients(t *testing.T) {
 	})
 }
 
-func TestFormerVersionIsNoTargetAndGetsNone(t *testing.T) {
-	c := newNodes(2)
-	n := c.nodes[0]
-	n.offer.Load = 100
-	former := `{"auth": "keystone", "https": "n1:443", "load": 0}`
-	n.cfg.Ask = func(context.Context, string, []byte) ([]byte, error) { return []byte(former), nil }
-	target, _ := n.Choose(t.Context(), nova())
-	if target.Endpoint != "https://n0:443" {
-		t.Fatalf("the client gets %q", target.Endpoint)
-	}
-	n.Arrive(target.Ticket)(true)
-	n.offer.Auth = "none"
-	if got := n.choose(t, nova()); got != "" || c.skipped()["no_target"] != 1 {
-		t.Errorf("with only the former version, the client gets %q, reasons %v", got, c.skipped())
-	}
-	n.offer.Auth = "keystone"
-	former = `{"auth": "keystone", "https": "n1:443", "load": 0, "missed": 1}`
-	if got := n.choose(t, nova()); got != "" {
-		t.Errorf("a client that has missed the former version gets %s", got)
-	}
+func TestQuestionWithoutClientGetsNoOffer(t *testing.T) {
+	n := newNodes(1).nodes[0]
 	text, err := n.Answer(t.Context(), []byte(`{"ticket": "0123456789abcdef", "announce": true}`))
 	testkit.Must(t, err)
 	var o Offer
 	if err := json.Unmarshal(text, &o); err != nil || o != (Offer{}) {
-		t.Errorf("the former version gets %s", text)
+		t.Errorf("the answer is %s", text)
 	}
 }
 

@@ -17,7 +17,6 @@
 //     network does not reach costs one download, also in a storm.
 //   - In a storm of one image, the clients of up to 64 equal targets differ by at most one, unless a request runs out of rounds.
 //     A slower target gets fewer clients. The only client of an image prefers a target with the data (samples.go).
-//   - Nodes of 0.4.0 learn nothing from their clients. They and this version are no targets for each other.
 //
 // A ticket is no permission. All state is bounded. After its loss, each target is tried again with one download.
 //

@@ -63,14 +63,13 @@ func (q question) isValid() bool {
 // answer is the answer to a question.
 type answer struct {
 	Offer
-	Learns  bool     `json:"learns,omitempty"` // false: the node runs 0.4.0
+	Learns  bool     `json:"learns,omitempty"` // always true; the last release takes no other node as a target
 	Aside   bool     `json:"aside,omitempty"`  // the node has stepped aside
 	Plain   standing `json:"plain"`
 	TLS     standing `json:"tls"`
 	Samples samples  `json:"samples,omitzero"`
-	Reads   bool     `json:"reads,omitempty"` // a client for the data has just arrived; for nodes of 0.5.0
 	First   bool     `json:"first,omitempty"` // the node has no other client for the image
-	// Slowdown is the factor by which the node is slower than the usual one. Nodes of 0.5.0 have none.
+	// Slowdown is the factor by which the node is slower than the usual one.
 	Slowdown float64 `json:"slowdown,omitempty"`
 	// Measures says that the node takes no second client before it has measured its link.
 	Measures bool `json:"measures,omitempty"`
@@ -123,7 +122,7 @@ func (s *Service) answer(q question) answer {
 	case q.Retry:
 		s.forgetFailures()
 		return answer{Learns: true}
-	//mutate:false TestFormerVersionIsNoTargetAndGetsNone
+	//mutate:false TestQuestionWithoutClientGetsNoOffer
 	case !q.Network.IsValid() || !q.Client.IsValid():
 		return answer{}
 	}

@@ -24,7 +24,7 @@ type Network struct {
 	Scheme string `yaml:"scheme"`
 }
 
-// String is the form in lists of settings. An entry without a scheme looks as in 0.4.0.
+// String is the form in lists of settings. Nodes of different versions compare it, so it must not change.
 func (n Network) String() string {
 	return "{" + n.Prefix.String() + " " + n.Zone + strings.TrimSuffix(" "+n.Scheme, " ") + "}"
 }

@@ -2,7 +2,6 @@ package direct
 
 import (
 	"math/bits"
-	"time"
 )
 
 // Data names the data of an image in the cache. The zero value is unknown data.
@@ -14,8 +13,6 @@ type Data struct {
 const (
 	// sampleCount places stand for all data that is not zeros. They are a selection of scanCount places.
 	sampleCount, scanCount = 32, 1024
-	// A target remembers the arrivals for at most maxArrivals objects, each for readTime. See answer.Reads.
-	maxArrivals, readTime = 1024, 5 * time.Second
 )
 
 // planSamples returns the places about which the targets are asked. It leaves out zeros, which no node sends to another one.

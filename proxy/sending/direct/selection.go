@@ -68,8 +68,7 @@ func (s *Service) selectListener(c *candidate, d Download, network Network) (tls
 	//mutate:replace TestTokenReachesOnlySafeTargets d.Scheme, network.Scheme => network.Scheme, d.Scheme
 	switch scheme := cmp.Or(d.Scheme, network.Scheme); {
 	//mutate:replace TestTokenReachesOnlySafeTargets o.Auth != s.cfg.Auth => false
-	//mutate:replace TestFormerVersionIsNoTargetAndGetsNone !o.Learns => false
-	case !o.Learns, o.Auth != s.cfg.Auth:
+	case o.Auth != s.cfg.Auth:
 		return false, noTarget
 	//mutate:replace TestTokenReachesOnlySafeTargets scheme == HTTP && => scheme != HTTPS &&
 	case scheme == HTTP && hasPlain:

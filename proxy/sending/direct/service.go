@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"glimpse/proxy/reports/tally"
-
-	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
 // Node is a member of the cluster.
@@ -80,7 +78,6 @@ func New(c Config) *Service {
 	c.Tally, c.Log = cmp.Or(c.Tally, NewTally()), cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	s := &Service{cfg: c, target: target{changed: make(chan struct{}, 1)}, mistakes: map[netip.Prefix]mistake{}}
 	s.addresses, s.lookups = map[string]*tlsAddress{}, make(chan *tlsAddress, maxLookups)
-	s.target.arrivals, _ = simplelru.NewLRU[string, time.Time](maxArrivals, nil) // fails only for a size below 1
 	if err := s.load(); err != nil {
 		c.Log.Warn("can't read which networks reach this node: direct downloads try it again", "file", c.File, "error", err)
 	}

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"glimpse/registry/base/pause"
-
-	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
 const (
@@ -33,15 +31,13 @@ type target struct {
 
 	mu        sync.Mutex
 	paths     []*path
-	announced []*announcement                   // without the downloads that have worked; the oldest first
-	arrivals  *simplelru.LRU[string, time.Time] // the last one for each Data.Key
+	announced []*announcement // without the downloads that have worked; the oldest first
 }
 
 // announcement is a download that was redirected to this node. target.mu guards the fields that change.
 type announcement struct {
 	ticket, key string
 	image       string
-	data        string // Data.Key
 	client      netip.Addr
 	path        *path
 	at          time.Time
@@ -100,8 +96,6 @@ func (t *target) answer(r answer, q question) answer {
 	//mutate:delete TestSlowNodeGetsItsShareOfFirstStorm
 	r.Measures = r.Measures && r.Load > 0
 	if !q.Announce {
-		last, _ := t.arrivals.Peek(q.Data.Key)
-		r.Reads = time.Since(last) < readTime
 		if !q.Link && t.takeRepetition(q.Key) {
 			r.Repetition = 1
 		}
@@ -180,7 +174,7 @@ func (t *target) announce(p *path, q question) (ticket string) {
 	var random [keyLength / 2]byte
 	rand.Read(random[:]) // only the client knows the ticket, so nobody else can arrive or fail in its name
 	a := &announcement{
-		ticket: hex.EncodeToString(random[:]), key: q.Key, data: q.Data.Key, client: q.Client, path: p, at: p.Used, link: q.Link,
+		ticket: hex.EncodeToString(random[:]), key: q.Key, client: q.Client, path: p, at: p.Used, link: q.Link,
 		repeats: q.Repeats, image: q.Image, waited: q.Waited,
 	}
 	t.add(a)
@@ -208,7 +202,6 @@ func (s *Service) Arrive(ticket string) (answered func(ok bool) Delivery) {
 	}
 	a := t.announced[i]
 	a.arrived, a.missed, a.refused, a.path.lastArrival = true, false, false, time.Now()
-	t.arrivals.Add(a.data, time.Now())
 	return func(ok bool) Delivery {
 		t.end(a, ok)
 		if !ok {

@@ -71,7 +71,7 @@ func (s *Service) ask(ctx context.Context, node string, q question) (all answer,
 		case err != nil:
 			return all, err
 		case page.Objects == nil:
-			return all, errors.New("the node runs an earlier version")
+			return all, errors.New("the answer of the node has no list of objects")
 		}
 		after := q.After
 		for _, o := range page.Objects {

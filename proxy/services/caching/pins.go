@@ -33,7 +33,7 @@ type PinnedCopy struct {
 func (s *Service) PinnedCopies() []PinnedCopy { return *s.copies.Load() }
 
 // WaitForPins waits until the first search for the pinned images has ended. The pruner calls it before it shrinks
-// the cache. After a start, the cache knows neither the pins that are younger than its last stop, nor those of 0.8.0.
+// the cache. After a start, the cache does not know the pins that are younger than its last stop.
 func (s *Service) WaitForPins(ctx context.Context) {
 	select {
 	case <-s.pinsTried:

@@ -10,8 +10,8 @@ import (
 	"glimpse/registry/base/pause"
 )
 
-// Some readers of the lists can't call all nodes: commands on a machine without a node, nodes without a cluster, and nodes
-// of 6a90564. While there is such a reader, each node also saves its list in the registry.
+// Some readers of the lists can't call all nodes: commands on a machine without a node, and nodes without a cluster.
+// While there is such a reader, each node also saves its list in the registry.
 
 // requestTime is the time for which the nodes save their lists after a request. For the next one, they only write the changes.
 const requestTime = 10 * time.Minute

@@ -11,7 +11,6 @@
 //	is        url, address (host:port), file (a path that may begin at the folder of the configuration file) or data
 //	          (a path that may begin at data_dir)
 //	protects  true: an empty list ends a protection. So it must be written as []; a key without a value has its default
-//	former    the path that the key had in earlier versions
 //	reload    true: a change takes effect without a restart
 //	rare      true: most operators never need the key, so glimpse.example.yaml leaves it out
 //	example   a value for glimpse.example.yaml, if the key has no default

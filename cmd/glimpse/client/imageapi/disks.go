@@ -189,7 +189,7 @@ type Disk struct {
 // maxHolesAnswers limits the answers that describe a disk. The rest of the disk then counts as data.
 const maxHolesAnswers = 4096
 
-// ListHoles returns the holes of a disk, nil if the node at base does not know them yet, or NotFound from an old version.
+// ListHoles returns the holes of a disk, nil if the node at base does not know them yet.
 func (s *Session) ListHoles(ctx context.Context, base string, d Disk) (*holes.Map, error) {
 	header := http.Header{}
 	if d.ETag != "" {

@@ -19,8 +19,6 @@ const (
 type Link struct {
 	URL     string    `json:"temp_url"`
 	Expires time.Time `json:"expires_at"`
-	// IsDoubtful is true if a node of an earlier version has probably not known its address. See MissesEndpoint.
-	IsDoubtful bool `json:"-"`
 }
 
 // LinkOptions describe a new link.
@@ -46,15 +44,9 @@ func (s *Session) MakeLink(ctx context.Context, id string, o LinkOptions) (l Lin
 	if json.Unmarshal(a.body, &l) != nil || l.URL == "" {
 		return l, Errorf(Unreachable, "the answer of the Image service contains no link")
 	}
-	if o.Short && strings.Contains(l.URL, "?") {
-		return l, Errorf(Usage, "short links need Glimpse 0.6.0 or later on all nodes")
-	}
-	address, rest, _ := strings.Cut(l.URL, linkPrefix)
-	switch a.header.Get("X-Glimpse-Link-Address") {
-	case "request": // the node sees only what the proxies have left of the endpoint
+	if a.header.Get("X-Glimpse-Link-Address") == "request" { // the node sees only what the proxies leave of the endpoint
+		_, rest, _ := strings.Cut(l.URL, linkPrefix)
 		l.URL = s.Endpoint + linkPrefix + rest
-	case "":
-		l.IsDoubtful = s.MissesEndpoint(address)
 	}
 	if o.Short && len(l.URL) > maxShortLink {
 		return l, Errorf(Failed, "the link would have %d characters instead of at most %d; use a shorter endpoint",

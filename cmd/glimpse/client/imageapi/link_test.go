@@ -11,14 +11,9 @@ import (
 func TestLinkBeginsWithEndpointUnlessNodesHaveAddress(t *testing.T) {
 	for _, c := range []struct {
 		source, answered, want string // HOST is that of the endpoint
-		isDoubtful             bool
 	}{
-		{"request", "http://backend", "https://HOST/image", false},
-		{"configured", "http://HOST", "http://HOST", false},
-		{"", "http://HOST/image", "http://HOST/image", true},
-		{"", "https://HOST", "https://HOST", true},
-		{"", "https://HOST/image", "https://HOST/image", false},
-		{"", "https://public", "https://public", false},
+		{"request", "http://backend", "https://HOST/image"},
+		{"configured", "http://HOST", "http://HOST"},
 	} {
 		const rest = "/glimpse/v1/links/id/image?sig=x"
 		node := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -28,7 +23,7 @@ func TestLinkBeginsWithEndpointUnlessNodesHaveAddress(t *testing.T) {
 		s := &Session{Endpoint: node.URL + "/image", http: node.Client()}
 		link, err := s.MakeLink(t.Context(), "id", LinkOptions{})
 		want := strings.Replace(c.want, "HOST", node.Listener.Addr().String(), 1) + rest
-		if err != nil || link.URL != want || link.IsDoubtful != c.isDoubtful {
+		if err != nil || link.URL != want {
 			t.Errorf("%+v: %+v, %v", c, link, err)
 		}
 		node.Close()

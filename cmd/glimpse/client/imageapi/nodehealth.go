@@ -165,7 +165,7 @@ func (h *healthCheck) sample(ctx context.Context, base, id string) (time.Duratio
 	//mutate:false TestListNodesSkipsNodesWithWrongID
 	case id != "" && resp.Header.Get("X-Glimpse-Node") != id:
 		err = errOtherServer
-	case id != "" && resp.Header.Get("X-Glimpse-Aside") != "": // the list was too old, or came from an earlier version
+	case id != "" && resp.Header.Get("X-Glimpse-Aside") != "": // the list was too old
 		err = &Error{Code: Unreachable, Msg: "the node at " + base + " has stepped aside", Status: resp.StatusCode}
 	case resp.StatusCode != http.StatusOK:
 		err = &Error{Code: Unreachable, Msg: "the node at " + base + " is out of service", Status: resp.StatusCode}
@@ -184,7 +184,7 @@ func (h *healthCheck) explain(c *candidate, err error) error {
 		return fmt.Errorf("at %s, %w; add the CA of the nodes to the CA file of the login", base, errors.Unwrap(err))
 	case h.usesTLS() && c.info.TLS == "":
 		return fmt.Errorf("the service lists no TLS address for the node at %s; "+
-			"the nodes need listen.tls with a certificate for their own address, and version 0.9.0", c.info.API)
+			"the nodes need listen.tls with a certificate for their own address", c.info.API)
 	case errors.Is(err, errOtherServer):
 		return fmt.Errorf("%w at %s; correct cluster.advertise.api", errOtherServer, base)
 	case errors.Is(err, errLate):

@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// nodeList is the answer of /glimpse/v1/nodes. Nodes up to 0.8.0 send neither Caller nor TLS addresses.
+// nodeList is the answer of /glimpse/v1/nodes.
 type nodeList struct {
 	Self   nodeInfo
 	Nodes  []nodeInfo

@@ -13,16 +13,16 @@ import (
 const routeTimeout = 5 * time.Second
 
 // OpenAsNova logs in as the service user in Nova's configuration, and selects the Image API that Nova uses. If that one
-// does not answer, or is no Glimpse, it tries the one that Glimpse 0.3.0 has used. It ignores l.Cloud and l.Endpoint.
+// does not answer, or is no Glimpse, it tries the fallback route. It ignores l.Cloud and l.Endpoint.
 func OpenAsNova(ctx context.Context, file string, l Login) (*Session, error) {
 	login, routes, err := logInAsNova(ctx, file, l)
 	if err != nil {
 		return nil, err
 	}
 	isPlain := func(r route) bool { return strings.HasPrefix(r.endpoint, "http:") }
-	own, former := routes[:len(routes)-1], routes[len(routes)-1]
+	own, fallback := routes[:len(routes)-1], routes[len(routes)-1]
 	//mutate:false TestNovaLoginFallsBackToFormerEndpoint
-	if l.KeepsTLS && isPlain(former) && !slices.ContainsFunc(own, isPlain) {
+	if l.KeepsTLS && isPlain(fallback) && !slices.ContainsFunc(own, isPlain) {
 		routes = own
 	}
 	var distinct []route
@@ -34,7 +34,7 @@ func OpenAsNova(ctx context.Context, file string, l Login) (*Session, error) {
 	return login.chooseRoute(ctx, distinct, l)
 }
 
-// logInAsNova returns the routes of Nova, and last the one of Glimpse 0.3.0.
+// logInAsNova returns the routes of Nova, and last the fallback route.
 func logInAsNova(ctx context.Context, file string, l Login) (*Session, []route, error) {
 	c, err := readNovaConf(file)
 	if err != nil {
@@ -42,7 +42,7 @@ func logInAsNova(ctx context.Context, file string, l Login) (*Session, []route, 
 	}
 	warn := warner(l.Warn)
 	warn.unsupported(c.unsupportedOptions())
-	routes, former := c.routes(l), c.formerRoute(l)
+	routes, fallback := c.routes(l), c.fallbackRoute(l)
 	user := l.withVariables().apply(c.login().access(warn))
 	if user.auth.IdentityEndpoint == "" && routes[0].endpoint == "" {
 		return nil, nil, Errorf(Usage, "%s has no auth_url in [service_user] or [keystone_authtoken]; "+
@@ -51,13 +51,13 @@ func logInAsNova(ctx context.Context, file string, l Login) (*Session, []route, 
 	login := &Session{token: user.token}
 	var services catalog
 	if user.needsToken() || routes[0].endpoint == "" {
-		trusts := c.keystoneTrusts(user.trust, routes[0].trust, former.trust)
+		trusts := c.keystoneTrusts(user.trust, routes[0].trust, fallback.trust)
 		if services, err = login.authenticateWithAny(ctx, user, trusts); err != nil {
 			return nil, nil, err
 		}
 	}
 	var found []route
-	for _, a := range append(routes, former) {
+	for _, a := range append(routes, fallback) {
 		r := route{trust: a.trust}
 		if a.endpoint == "" {
 			r.endpoint, r.err = services.find(a.where)

@@ -31,8 +31,8 @@ func readNovaConf(file string) (novaConf, error) {
 	return c, nil
 }
 
-func (c novaConf) text(section, option string, former ...osloconfig.Name) string {
-	v, _ := c.Get(section, option, former...)
+func (c novaConf) text(section, option string, fallback ...osloconfig.Name) string {
+	v, _ := c.Get(section, option, fallback...)
 	return v.Text
 }
 
@@ -54,14 +54,14 @@ func (c novaConf) login() settings {
 // tls returns the TLS options of a section under the keys of a cloud.
 func (c novaConf) tls(section string) settings {
 	s := settings{}
-	for _, o := range []struct{ key, option, formerSection, former string }{
+	for _, o := range []struct{ key, option, formerSection, fallback string }{
 		{"cacert", "cafile", "ssl", "ca_file"},
 		{"cert", "certfile", "ssl", "cert_file"},
 		{"key", "keyfile", "ssl", "key_file"},
 		{"insecure", "insecure", "glance", "api_insecure"},
 	} {
 		if s[o.key] = c.text(section, o.option); section == "glance" {
-			s[o.key] = c.text(section, o.option, osloconfig.Name{Section: o.formerSection, Option: o.former})
+			s[o.key] = c.text(section, o.option, osloconfig.Name{Section: o.formerSection, Option: o.fallback})
 		}
 	}
 	return s
@@ -101,8 +101,9 @@ func (c novaConf) routes(l Login) (all []access) {
 	return all
 }
 
-// formerRoute returns the way that Glimpse 0.3.0 has chosen, which may be the only one that works from this process.
-func (c novaConf) formerRoute(l Login) access {
+// fallbackRoute returns a simpler way than that of Nova, which also uses the OS_* variables. It may be the only one
+// that works from this process.
+func (c novaConf) fallbackRoute(l Login) access {
 	s := settings{"cacert": c.text(c.section, "cafile"), "region_name": c.text("glance", "region_name")}
 	if interfaces, _ := c.interfaces(); len(interfaces) > 0 {
 		if s["interface"] = strings.TrimSuffix(interfaces[0], "URL"); s["interface"] != "internal" && s["interface"] != "admin" {
@@ -116,14 +117,14 @@ func (c novaConf) formerRoute(l Login) access {
 
 // keystoneTrusts returns the TLS settings to try for Keystone. Nova gets the token of its service user with those of
 // [glance], so operators need none in [service_user]. A password goes to an unchecked server only if Nova sends it there.
-func (c novaConf) keystoneTrusts(own, glance, former trust) []trust {
+func (c novaConf) keystoneTrusts(own, glance, fallback trust) []trust {
 	v, _ := c.Get("service_user", "send_service_user_token")
 	sends, _ := v.Bool() // Nova does not start with an invalid value
 	//mutate:false TestNovaLoginChecksKeystoneUnlessNovaDoesNot
 	if glance.insecure && (!sends || c.section != "service_user" || own.ca != "") {
-		return slices.Compact([]trust{own, former})
+		return slices.Compact([]trust{own, fallback})
 	}
-	return slices.Compact([]trust{own, former, glance})
+	return slices.Compact([]trust{own, fallback, glance})
 }
 
 // ignoredSessionOptions are the options of keystoneauth's sessions and adapters that Glimpse has no equivalent for.

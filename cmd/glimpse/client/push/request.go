@@ -129,7 +129,7 @@ func (r *Request) pushFile(ctx context.Context, f localFile) (result Result, err
 	r.fileHashes = hashes
 	if mayExist {
 		m, err := r.findExisting(ctx, result.Unpacked, hashes...)
-		wasUnpacked := verdict.IsBootFile && m["size"] != nil && m.Size() != f.Size() // by an earlier version
+		wasUnpacked := verdict.IsBootFile && m["size"] != nil && m.Size() != f.Size() // the existing image is unusable
 		if err != nil || m != nil && !wasUnpacked {
 			return Result{existing: m}, cmp.Or(err, r.Source.confirmUnchanged(ctx, hashes))
 		}

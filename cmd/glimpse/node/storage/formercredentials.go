@@ -9,8 +9,8 @@ import (
 
 const credentialsKey = "location_credentials"
 
-// storeKeys returns the configuration of a store. In a database of 0.2.0 or earlier, new locations keep their credentials
-// unless the operator decides otherwise: nodes of these versions, or a Glance beside them, may need the credentials.
+// storeKeys returns the configuration of a store. If the database has always had credentials in its locations, new
+// locations get them too, unless the operator decides otherwise. A Glance on this database may need the credentials.
 func (s *Stores) storeKeys(ctx context.Context, id string) (map[string]any, error) {
 	keys := s.Config.Stores[id]
 	kind, _ := keys["type"].(string)

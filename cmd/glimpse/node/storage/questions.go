@@ -37,7 +37,7 @@ var ErrNodesLackStore = errors.New("add the store on these nodes, and restart th
 // replies are the results of a question, by the ids of the nodes.
 type replies struct {
 	answers map[string]answer
-	silent  []string // running nodes without an answer: they have an earlier version, or hang
+	silent  []string // running nodes without an answer: they hang
 }
 
 func (r replies) hasNodes() bool { return len(r.answers)+len(r.silent) > 0 }

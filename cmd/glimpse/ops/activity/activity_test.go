@@ -220,26 +220,18 @@ func TestIdleImagesNeedAllNodes(t *testing.T) {
 	})
 }
 
-func TestSumsCoverAllNodesAlsoOfEarlierVersion(t *testing.T) {
+func TestSumsCoverAllNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := newCluster(t)
 		for _, id := range []string{"a", "b", "b"} {
 			begin(nodes[id], history.Download, "large", meter.Client)()
 		}
 		begin(nodes["a"], history.Upload, "small", meter.Client)()
-		ask := nodes["a"].Ask
-		// Version 0.6.0 ignores these fields.
-		earlier := strings.NewReplacer("SumBy", "x", "Events", "x")
-		for _, version := range []*strings.Replacer{strings.NewReplacer(), earlier} {
-			nodes["a"].Ask = func(ctx context.Context, id string, question []byte) ([]byte, error) {
-				return ask(ctx, id, []byte(version.Replace(string(question))))
-			}
-			got, err := nodes["a"].Search(t.Context(), history.Query{SumBy: history.ByImage, Limit: 1})
-			testkit.Must(t, err)
-			text := fmt.Sprint(got.Sums, got.MoreSums, got.TotalBytes, len(got.Missing))
-			if text != "[{large  {3 0 0 3000 {0 0 0 0}}}] 1 4000 3" {
-				t.Errorf("got %+v", got)
-			}
+		got, err := nodes["a"].Search(t.Context(), history.Query{SumBy: history.ByImage, Limit: 1})
+		testkit.Must(t, err)
+		text := fmt.Sprint(got.Sums, got.MoreSums, got.TotalBytes, len(got.Missing))
+		if text != "[{large  {3 0 0 3000 {0 0 0 0}}}] 1 4000 3" {
+			t.Errorf("got %+v", got)
 		}
 	})
 }

@@ -59,8 +59,7 @@ type question struct {
 	Transfers, Changes  *history.Query `json:",omitzero"`
 	Events              *span          `json:",omitzero"`
 	Week, LastDownloads bool           `json:",omitzero"`
-	// Traffic has an empty answer. Nodes of 0.9.0 refuse it: their fetches are reads from the copy of any node, and
-	// not what the Image service behind the nodes has sent.
+	// Traffic has an empty answer. The last release asks it, and leaves a node that refuses out of glimpse usage.
 	Traffic bool `json:",omitzero"`
 }
 

@@ -30,7 +30,7 @@ func timeInQuestion(q history.Query, found []transferOf) span {
 	return s
 }
 
-// findEvents returns the latest events of all nodes, the oldest first. Nodes of 0.6.0 have none.
+// findEvents returns the latest events of all nodes, the oldest first.
 func (c *Cluster) findEvents(ctx context.Context, s span) (all []history.Event, missing []MissingNode) {
 	answers, _ := c.askAll(ctx, question{Events: &s})
 	all = []history.Event{}

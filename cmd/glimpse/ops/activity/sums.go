@@ -18,18 +18,11 @@ type TransferSum struct {
 // sum adds up all transfers that match. The limit of the query applies to the sums.
 func (c *Cluster) sum(ctx context.Context, q history.Query) Transfers {
 	limit := max(q.Limit, 1)
-	q.Limit = history.MaxResults // a node of 0.6.0 answers with its transfers
 	answers, known := c.askAll(ctx, question{Transfers: &q})
 	sums := history.Sums{}
 	for _, a := range answers {
 		for key, s := range a.Sums {
 			sums.Add(key, s)
-		}
-		for _, t := range a.Transfers {
-			sums.AddTransfer(t, q)
-		}
-		if a.HasMore {
-			known.Missing = append(known.Missing, MissingNode{a.node, "its version sends only its latest transfers"})
 		}
 	}
 	r := Transfers{Sums: []TransferSum{}, Coverage: known}

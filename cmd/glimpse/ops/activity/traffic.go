@@ -36,8 +36,7 @@ func (t *ImageTraffic) add(kind string, s history.Sum) {
 
 // traffic is the Usage of nodes in front of another Image service.
 func (c *Cluster) traffic(ctx context.Context, q UsageQuery) Usage {
-	_, able := c.askAll(ctx, question{Traffic: true})
-	c = c.only(able).withoutRetries()
+	c = c.withoutRetries()
 	t := &Traffic{Since: time.Now().Add(-q.Since).UTC().Truncate(time.Second), Images: []ImageTraffic{}}
 	u := Usage{Projects: []Sum{}, Stores: []Sum{}, Images: []ImageUsage{}, Traffic: t}
 	images := map[string]*ImageTraffic{}
@@ -52,7 +51,6 @@ func (c *Cluster) traffic(ctx context.Context, q UsageQuery) Usage {
 			}
 		}
 	}
-	u.Missing = slices.Insert(u.Missing, 0, able.Missing...)
 	for _, m := range images {
 		t.Images = append(t.Images, *m)
 	}

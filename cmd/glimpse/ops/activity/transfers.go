@@ -90,7 +90,7 @@ type Transfers struct {
 	MoreSums   int           `json:"more_sums,omitzero"`
 	TotalBytes int64         `json:"total_bytes,omitzero"`
 	Coverage
-	// Changes is nil unless the query AsksForChanges, and from a node of 0.7.0.
+	// Changes is nil unless the query AsksForChanges.
 	Changes        []Change       `json:"changes,omitzero"`
 	ChangeCoverage ChangeCoverage `json:"change_coverage,omitzero"`
 }

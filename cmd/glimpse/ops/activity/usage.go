@@ -18,7 +18,7 @@ type UsageQuery struct {
 	Idle           time.Duration // only images that are older, and have had no download for this time
 	ByDownload     bool          // the longest idle time comes first, instead of the largest size
 	Limit          int
-	// Since is the age of the oldest transfers in Usage.Traffic. Commands of 0.9.0 send none, and can't show it.
+	// Since is the age of the oldest transfers in Usage.Traffic.
 	Since time.Duration `json:",omitzero"`
 }
 

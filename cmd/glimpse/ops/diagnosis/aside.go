@@ -8,7 +8,7 @@ const (
 	calmTime  = 10 * time.Second // without a fault, before the node returns
 )
 
-// Testimony is a node's report to a broken member. Silent nodes and earlier versions have the zero value.
+// Testimony is a node's report to a broken member. Silent nodes have the zero value.
 type Testimony struct {
 	InService bool `json:"in_service"`
 	IsSound   bool `json:"sound"`

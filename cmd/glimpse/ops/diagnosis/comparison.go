@@ -165,7 +165,7 @@ func (c *Comparison) compare(ctx context.Context, fresh, withNodes bool) (round,
 	if c.node.Database != nil {
 		_, other := r.split()
 		//mutate:delete TestNodeOnCopyOfDatabaseIsNamed
-		c.node.Database.SetApart(len(other) > 0 || r.formerApart)
+		c.node.Database.SetApart(len(other) > 0)
 	}
 	return r, append(differences, paths...)
 }
@@ -241,9 +241,6 @@ func (c *Comparison) Check(ctx context.Context) (found []Problem, notTested []st
 		found = slices.DeleteFunc(found, func(p Problem) bool {
 			return !slices.ContainsFunc(first, func(o Problem) bool { return o.identity() == p.identity() })
 		})
-	}
-	for _, m := range r.former {
-		r.notTested = append(r.notTested, "the settings, the clock and the paths of "+m.Name+", which has an earlier version")
 	}
 	if len(c.observer.folders) > 0 && r.self.Folders == nil {
 		r.notTested = append(r.notTested, "the shared folders of "+r.self.Name+", which did not answer in time")

@@ -272,16 +272,6 @@ func TestDifferenceIsProblemAfterTenMinutes(t *testing.T) {
 	})
 }
 
-func TestEarlierVersionIsNotTested(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		v := startCluster(t, "cache: {share: 'off'}", "abc")
-		v.faults.Store("ac", cluster.ErrUnsupported)
-		if found, notTested := v.nodes["a"].Check(t.Context()); len(found) > 0 || len(notTested) != 1 {
-			t.Errorf("%+v, %q", found, notTested)
-		}
-	})
-}
-
 // The copy is so new that the rows of a and b are still live in it.
 func TestNodeOnCopyOfDatabaseIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -65,7 +65,7 @@ const (
 const (
 	NodeMissed Kind = "node_missed"
 	NodeSilent Kind = "node_silent"
-	Untyped    Kind = "untyped" // the sentence of a node of 0.4.0 or earlier
+	Untyped    Kind = "untyped" // stands for each kind that only a later version knows
 )
 
 // Entry describes a kind. The verdict of the status, its colour, the metrics and the alerts all follow from it.

@@ -34,13 +34,11 @@ type round struct {
 	self      sample
 	nodes     []sample // those that have answered, with this node, by name
 	blocked   []Member
-	former    []Member // nodes of a version without facts
 	notTested []string
 	twins     []Twins
 
 	apart         []string // ids of the nodes that have no live row in this node's database
 	outside       []string // names of the nodes that have a live row, and are not in the gossip
-	formerApart   bool     // a node of an earlier version has no live row. Its heartbeat may also fail, so this is no problem
 	heartbeatLost bool
 	databaseClock *time.Duration
 }
@@ -77,8 +75,6 @@ func (c *Comparison) ask(ctx context.Context, q question) (r round) {
 		switch err := errs[i]; {
 		case err == nil:
 			r.nodes = append(r.nodes, answers[i])
-		case errors.Is(err, cluster.ErrUnsupported):
-			r.former = append(r.former, m)
 		case !m.Client && (errors.Is(err, cluster.ErrUnreachable) || errors.Is(err, context.DeadlineExceeded)):
 			r.blocked = append(r.blocked, m)
 		}
@@ -98,7 +94,6 @@ func (c *Comparison) readDatabase(ctx context.Context, r *round, withNodes bool)
 	now, err := c.node.Database.Now(ctx)
 	received := time.Now()
 	var rows []registry.NodeRow
-	withNodes = withNodes || len(r.former) > 0 // formerApart needs the rows in each round
 	if err == nil && c.node.InDatabase != nil && withNodes {
 		rows, err = c.node.Database.LiveNodes(ctx)
 	}
@@ -113,7 +108,6 @@ func (c *Comparison) readDatabase(ctx context.Context, r *round, withNodes bool)
 	lacksRow := func(m Member) bool {
 		return withNodes && !slices.ContainsFunc(rows, func(row registry.NodeRow) bool { return row.ID == m.ID && row.Epoch >= m.Epoch })
 	}
-	r.formerApart = slices.ContainsFunc(r.former, lacksRow)
 	for _, n := range r.nodes {
 		//mutate:replace TestNodeOnCopyOfDatabaseIsNamed lacksRow(n.Member) => false
 		if n.ID != r.self.ID && n.SecretID != "" && isMember(n.ID) && (n.SecretID != r.self.SecretID || n.InDatabase && lacksRow(n.Member)) {

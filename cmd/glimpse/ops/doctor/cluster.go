@@ -57,7 +57,7 @@ type WorkingStore struct {
 // Cluster gives access to all nodes.
 type Cluster struct {
 	Members []Member
-	// Ask returns cluster.ErrUnsupported for a node of an earlier version.
+	// Ask returns cluster.ErrUnsupported if the node does not know the topic.
 	Ask func(ctx context.Context, id, topic string, question []byte) ([]byte, error)
 }
 
@@ -90,7 +90,7 @@ func findSilence(m Member, r *Report) {
 		Kind: diagnosis.NodeSilent, Nodes: []string{m.Name}, Cause: "the node does not answer, so its tests are incomplete",
 		Remedy: "check that it runs, and that the other nodes reach its listen.peer. Then run glimpse doctor again",
 	}
-	//mutate:false TestSilentNodeIsFindingAndEarlierNodeIsNotTested
+	//mutate:false TestSilentNodeIsFinding
 	if !m.Stopping && !slices.ContainsFunc(r.Findings, func(f diagnosis.Problem) bool { return explainsSilence(f, p) }) {
 		r.Add(p)
 	}
@@ -141,11 +141,7 @@ func (c Cluster) examineNode(ctx context.Context, m Member) (e Examination) {
 	ctx, cancel := context.WithTimeout(ctx, CheckTime+2*graceTime)
 	defer cancel()
 	e, err := askAbout[Examination](ctx, c, m.ID, ExamineTopic, nil)
-	e.answered = err == nil || errors.Is(err, cluster.ErrUnsupported)
-	switch {
-	case errors.Is(err, cluster.ErrUnsupported):
-		e.Skip("settings, stores and services of nodes with an earlier version: run glimpse serve --check --connect there")
-	case err != nil:
+	if e.answered = err == nil; !e.answered {
 		e.Skip("settings, stores and services of nodes that did not answer")
 	}
 	return e

@@ -35,20 +35,16 @@ func TestCheckThatHangsHidesNoOtherOne(t *testing.T) {
 	})
 }
 
-func TestSilentNodeIsFindingAndEarlierNodeIsNotTested(t *testing.T) {
+func TestSilentNodeIsFinding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := Cluster{Members: []Member{
 			{ID: "a", Name: "a"},
 			{ID: "b", Name: "b"},
-			{ID: "old", Name: "old"},
 			{ID: "silent", Name: "silent"},
 			{ID: "silent", Name: "stopping", Stopping: true},
 		}}
 		c.Ask = func(ctx context.Context, id, topic string, _ []byte) ([]byte, error) {
-			switch {
-			case id == "old":
-				return nil, cluster.ErrUnsupported
-			case id == "silent" || topic == ShareTopic:
+			if id == "silent" || topic == ShareTopic {
 				<-ctx.Done()
 				return nil, ctx.Err()
 			}
@@ -59,7 +55,7 @@ func TestSilentNodeIsFindingAndEarlierNodeIsNotTested(t *testing.T) {
 		if len(r.Findings) != 1 || fmt.Sprint(r.Findings[0].Nodes) != "[a silent]" {
 			t.Errorf("findings: %+v", r.Findings)
 		}
-		if len(r.NotTested) != 3 || time.Since(begin) >= ClusterTime || ContactTime+ClusterTime >= time.Minute {
+		if len(r.NotTested) != 2 || time.Since(begin) >= ClusterTime || ContactTime+ClusterTime >= time.Minute {
 			t.Errorf("after %s: %+v", time.Since(begin), r)
 		}
 	})

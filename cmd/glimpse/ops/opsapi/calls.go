@@ -39,14 +39,6 @@ func (c *Client) ChangeKeys(ctx context.Context, action, key string) (keys []str
 
 // ForgetNodes makes the cluster no longer expect the missed nodes with these names or ids, and those of a zone.
 func (c *Client) ForgetNodes(ctx context.Context, nodes []string, zone string) (forgotten []status.Member, err error) {
-	// The answer of an earlier version to the command would say that the node has no cluster.
-	s, err := c.Status(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if !s.CanForget {
-		return nil, ErrUnknownCommand
-	}
 	return forgotten, c.call(ctx, http.MethodPost, ForgetPath, ForgetRequest{nodes, zone}, &forgotten)
 }
 
@@ -100,8 +92,7 @@ func (c *Client) RetryDirect(ctx context.Context) (silent []string, err error) {
 	return silent, c.call(ctx, http.MethodPost, DirectRetryPath, struct{}{}, &silent)
 }
 
-// Diagnose makes all nodes check themselves now, and returns their problems. ErrUnknownCommand: the node has 0.4.0 or an
-// earlier version.
+// Diagnose makes all nodes check themselves now, and returns their problems.
 func (c *Client) Diagnose(ctx context.Context) (r diagnosis.Result, err error) {
 	return r, c.call(ctx, http.MethodPost, DiagnosisPath, struct{}{}, &r)
 }

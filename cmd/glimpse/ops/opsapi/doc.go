@@ -1,3 +1,4 @@
 // Package opsapi has the messages of the operator API, and the client with which commands call a running node. The handlers
-// are in package node. Commands and nodes may have different versions, so paths and JSON names never change.
+// are in package node. Commands and nodes of this version and of the last release work together, so keep
+// the paths and the JSON names that this release uses.
 package opsapi

@@ -44,7 +44,7 @@ type ClusterStatus struct {
 	Label string         `json:"label"`
 	Self  string         `json:"self"`
 	Nodes []MemberStatus `json:"nodes"` // the members of the gossip; /status.json also has the missed nodes
-	// CanForget is false in the answer of 0.3.0 and earlier versions.
+	// CanForget is always true. Without it, the command of the last release refuses to forget nodes.
 	CanForget bool `json:"can_forget,omitempty"`
 }
 

@@ -42,7 +42,7 @@ type Config struct {
 	Week   func(context.Context) activity.Week
 	// Fetch requests the report of another node.
 	Fetch func(ctx context.Context, id string) (NodeReport, error)
-	// Check makes a node, also this one, check itself now. errors.ErrUnsupported: the node has an earlier version.
+	// Check makes a node, also this one, check itself now.
 	Check func(ctx context.Context, id string) (Check, error)
 }
 
@@ -136,7 +136,6 @@ func (c *Collector) Encode(most int) ([]byte, error) {
 // Decode reads the report of another node.
 func Decode(b []byte) (r NodeReport, err error) {
 	err = json.Unmarshal(b, &r)
-	r.correctAdvice()
 	return r, err
 }
 

@@ -3,7 +3,6 @@ package status
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -33,9 +32,6 @@ func (c *Collector) Diagnose(ctx context.Context) diagnosis.Result {
 		asking.Go(func() {
 			check, err := c.config.Check(ctx, m.ID)
 			r := NodeReport{Ready: check.Ready, Problems: check.Problems}
-			if errors.Is(err, errors.ErrUnsupported) {
-				r, err = c.config.Fetch(ctx, m.ID)
-			}
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {

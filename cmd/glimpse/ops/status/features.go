@@ -34,8 +34,6 @@ type Usage struct {
 	// Share is Used / (Used + Skipped). Without such downloads, it has no meaning.
 	Share   float64      `json:"share"`
 	Reasons []SkipReason `json:"reasons"` // the most frequent first, but expected reasons after all others
-	// Uncounted is the number of nodes that answer without counts, because they have an earlier version.
-	Uncounted int `json:"uncounted_nodes,omitempty"`
 }
 
 // SkipReason counts the downloads of all nodes with one reason.
@@ -118,11 +116,11 @@ func mergeUsage(
 	names map[string]string, reports map[string]NodeReport, feature func(*Features) *Periods,
 ) (shown *Usage, lastDay Usage) {
 	hour, day := map[string]tally.Counts{}, map[string]tally.Counts{}
-	uncounted := 0
 	for id, r := range reports {
 		if r.Features == nil {
-			uncounted++
-		} else if p := feature(r.Features); p != nil {
+			continue
+		}
+		if p := feature(r.Features); p != nil {
 			hour[id], day[id] = p.Hour, p.Day
 		}
 	}
@@ -133,7 +131,6 @@ func mergeUsage(
 	if u.Used+u.Skipped == 0 {
 		u = long
 	}
-	u.Uncounted = uncounted
 	return &u, long
 }
 

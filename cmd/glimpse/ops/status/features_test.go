@@ -28,13 +28,12 @@ func skipped(r tally.Reason, count int64, address string) tally.Skipped {
 
 func TestShareAndReasonsAreThoseOfAllNodes(t *testing.T) {
 	firewall := tally.Reason{Name: "firewall", Remedy: "open the port"}
-	r := merge("c", "a", members("a", "b", "c", "old"), map[string]NodeReport{
-		"a":   directReport(0, skipped(sampleMistake, 4, "a1"), skipped(firewall, 2, "a2"), skipped(sampleExpected, 50, "a3")),
-		"b":   directReport(1, skipped(firewall, 3, "b1")),
-		"c":   directReport(2),
-		"old": {},
+	r := merge("c", "a", members("a", "b", "c"), map[string]NodeReport{
+		"a": directReport(0, skipped(sampleMistake, 4, "a1"), skipped(firewall, 2, "a2"), skipped(sampleExpected, 50, "a3")),
+		"b": directReport(1, skipped(firewall, 3, "b1")),
+		"c": directReport(2),
 	})
-	want := &Usage{Period: 3600, Used: 3, Skipped: 9, Share: 0.25, Uncounted: 1, Reasons: []SkipReason{
+	want := &Usage{Period: 3600, Used: 3, Skipped: 9, Share: 0.25, Reasons: []SkipReason{
 		{skipped(firewall, 5, "b1"), "b"}, {skipped(sampleMistake, 4, "a1"), "a"}, {skipped(sampleExpected, 50, "a3"), "a"},
 	}}
 	if !reflect.DeepEqual(r.DirectUsage, want) || r.CompressionUsage != nil {

@@ -51,7 +51,7 @@ func merge(cluster, self string, members []Member, reports map[string]NodeReport
 			r.Warnings = append(r.Warnings, w)
 		}
 	}
-	for _, f := range reports[self].Failed { // nodes of 0.3.0 also report forgotten nodes
+	for _, f := range reports[self].Failed {
 		if _, alive := names[f.ID]; !alive {
 			r.Nodes = append(r.Nodes, Node{Member: f.Member, FailedAge: f.Age})
 		}

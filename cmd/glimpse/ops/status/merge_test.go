@@ -53,8 +53,8 @@ func TestClusterReportAddsUpNodes(t *testing.T) {
 func TestEqualProblemsAreListedOnce(t *testing.T) {
 	all := members("a", "b", "c")
 	all[2].State = "draining"
-	full := NodeReport{Ready: true, Reasons: []string{"the disk is full"}}
-	r := merge("", "a", all, map[string]NodeReport{"a": full, "b": full, "c": {Details: Details{Reasons: []string{"draining"}}}})
+	full := NodeReport{Ready: true, Problems: diagnosis.State{DiskFull: true}.Problems()}
+	r := merge("", "a", all, map[string]NodeReport{"a": full, "b": full, "c": reportWith(false, diagnosis.OutOfService)})
 	if len(r.Problems) != 1 || !slices.Equal(r.Problems[0].Nodes, []string{"a", "b"}) || !r.Works {
 		t.Errorf("%+v", r)
 	}

@@ -89,7 +89,7 @@ func keepLatest(all []activity.Transfer) []activity.Transfer {
 func stateOfStore(store string, names map[string]string, reports map[string]NodeReport) (state string, nodes []string) {
 	for _, s := range storeStates {
 		for id, node := range reports {
-			if slices.ContainsFunc(node.problems(), func(p diagnosis.Problem) bool { return p.Kind == s.kind && p.Subject == store }) {
+			if slices.ContainsFunc(node.Problems, func(p diagnosis.Problem) bool { return p.Kind == s.kind && p.Subject == store }) {
 				nodes = append(nodes, names[id])
 			}
 		}

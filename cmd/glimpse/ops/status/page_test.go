@@ -111,8 +111,6 @@ func sampleCluster(t *testing.T, s *sample) *Collector {
 			r.Traffic.Clients, r.Traffic.OwnCache = r.Traffic.Clients-k*201<<30, r.Traffic.OwnCache-k*230<<30
 			r.Features = &Features{}
 			switch id {
-			case "id-ctl5":
-				r.Features = nil
 			case "id-ctl2":
 				r.History, r.Features, r.MoreTransfers = sampleHistory(), sampleFeatures(s), 3
 				anna := Client{

@@ -68,7 +68,7 @@ func (r *Report) listProblems(reports map[string]NodeReport) []diagnosis.Problem
 		} else if n.lacksSuccessor {
 			list.Add(name, lastDrain)
 		} else if n.State != draining {
-			own := reports[n.ID].problems()
+			own := reports[n.ID].Problems
 			for i, p := range own {
 				p.Severe, p.Level = i == 0 && n.State == NotReady, p.Level.Or(p.Kind)
 				// A node that is only not ready can still get requests, because its /healthcheck answers 200.

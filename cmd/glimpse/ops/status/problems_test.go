@@ -1,29 +1,25 @@
 package status
 
 import (
-	"encoding/json"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/ops/diagnosis"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
 	"glimpse/registry/base/dial"
 )
 
-// The nodes notice the outage at different times. One of them is no longer ready, and one runs 0.3.0.
+// The nodes notice the outage at different times. One of them is no longer ready.
 func TestOutageOfDatabaseIsOneProblem(t *testing.T) {
 	const outage = "the database has not answered since 2026-12-22T07:12:4"
-	r := merge("c", "a", members("a", "b", "old"), map[string]NodeReport{
-		"a": {Details: Details{Ready: true, Reasons: []string{outage + "5Z: restore it"}}},
-		"b": {Details: Details{Reasons: []string{outage + "4Z: restore it"}}},
-		"old": {
-			Details:  Details{Ready: true, Reasons: []string{outage + "3Z"}},
-			Services: []Service{{Name: "reaper", Error: "reaper: The image registry is not available: sqlstore: dial tcp"}},
-		},
+	report := func(ready bool, second string) NodeReport {
+		p := diagnosis.Problem{Kind: diagnosis.RegistryUnavailable, Cause: outage + second, Remedy: "restore it"}
+		return NodeReport{Ready: ready, Problems: []diagnosis.Problem{p}}
+	}
+	r := merge("c", "a", members("a", "b", "c"), map[string]NodeReport{
+		"a": report(true, "5Z"), "b": report(false, "4Z"), "c": report(true, "3Z"),
 	})
 	if p := r.Problems; len(p) != 1 || len(p[0].Nodes) != 3 || !p[0].Severe || p[0].Text != outage+"4Z: restore it" {
 		t.Errorf("%+v", p)
@@ -70,7 +66,7 @@ func TestRemedyNamesTheNodesToForget(t *testing.T) {
 }
 
 func TestFailedRequestsToSilentNodeAreNoSecondProblem(t *testing.T) {
-	reports := map[string]NodeReport{"a": {Details: Details{Ready: true, Reasons: []string{diagnosis.FailingPeers.Text()}}}}
+	reports := map[string]NodeReport{"a": {Ready: true, Problems: []diagnosis.Problem{diagnosis.FailingPeers}}}
 	if p := merge("c", "a", members("a", "b"), reports).Problems; len(p) != 1 || p[0].Nodes[0] != "b" {
 		t.Errorf("b does not answer: %+v", p)
 	}
@@ -100,42 +96,6 @@ func TestBlockedPathIsShownUnlessItsEndIsSilentForAll(t *testing.T) {
 	p = merge("c", "a", members("a", "b", "c"), map[string]NodeReport{"a": blocked, "c": blocked}).Problems
 	if len(p) != 1 || p[0].Kind != diagnosis.NodeSilent {
 		t.Errorf("no node reaches b: %+v", p)
-	}
-}
-
-func TestNodesOfTwoVersionsShareOneProblem(t *testing.T) {
-	outage := diagnosis.State{RegistryOutage: time.Now(), DiskFull: true}
-	p := merge("c", "a", members("a", "old"), map[string]NodeReport{
-		"a":   {Details: Details{Ready: true}, Problems: outage.Problems()},
-		"old": {Details: Details{Ready: true, Reasons: []string{"the database has not answered since 2026", diagnosis.DiskFullText}}},
-	}).Problems
-	if len(p) != 2 || len(p[0].Nodes) != 2 || len(p[1].Nodes) != 2 || p[1].Kind != diagnosis.CacheDiskFull {
-		t.Errorf("%+v", p)
-	}
-}
-
-func TestFormerAdviceToClaimCopyIsReplaced(t *testing.T) {
-	const advice = "No stored data is deleted: the database belongs to other nodes, which have not stopped cleanly and don't use it. " +
-		"If it is a copy, its images belong to the original. If these nodes are gone for good, run: glimpse db claim"
-	text, err := json.Marshal(NodeReport{
-		Ready: true, Reasons: []string{advice},
-		Services: []Service{{Name: "reaper", Error: shorten("reaper: "+advice, maxServiceText)}},
-		Warnings: []Warning{{Details: `error="` + advice + `"`}},
-	})
-	testkit.Must(t, err)
-	old, err := Decode(text)
-	testkit.Must(t, err)
-	r := merge("c", "a", members("a", "old"), map[string]NodeReport{
-		"a":   {Details: Details{Ready: true}, Problems: diagnosis.State{DeletionPause: registry.ErrCopiedDatabase}.Problems()},
-		"old": old,
-	})
-	text, err = json.Marshal(r)
-	testkit.Must(t, err)
-	if s := string(text); strings.Contains(s, "gone for good") || !strings.Contains(s, "Only if no Glance") {
-		t.Error(s)
-	}
-	if p := r.Problems; len(p) != 1 || len(p[0].Nodes) != 2 || p[0].Text != registry.ErrCopiedDatabase.Error() {
-		t.Errorf("%+v", p)
 	}
 }
 

@@ -22,7 +22,7 @@ type Report struct {
 	Problems []Problem `json:"problems"`
 	Notes    []Note    `json:"notes,omitempty"`
 	Refresh  int64     `json:"refresh_seconds"` // time after which another report is useful
-	// Level is the verdict. Nodes of 0.6.0 and earlier have none.
+	// Level is the verdict.
 	Level diagnosis.Level `json:"level,omitempty"`
 
 	// FirstCommands are for the operator of new nodes, which have neither received nor sent an image.
@@ -170,29 +170,29 @@ type NodeReport struct {
 	MoreTransfers int          `json:"more_transfers,omitempty"`
 	Services      []Service    `json:"services,omitempty"`
 	Warnings      []Warning    `json:"warnings,omitempty"`
-	Failed        []FailedNode `json:"failed,omitempty"`   // the missed nodes; only nodes of 0.3.0 show those of others
-	Features      *Features    `json:"features,omitempty"` // nil: the node has 0.4.0 or an earlier version
-	// Slowdown is the factor by which the node sends more slowly than the usual one. Nodes of 0.5.0 and earlier have none.
+	Failed        []FailedNode `json:"failed,omitempty"` // the missed nodes
+	Features      *Features    `json:"features,omitempty"`
+	// Slowdown is the factor by which the node sends more slowly than the usual one.
 	Slowdown float64 `json:"slowdown,omitempty"`
 	// NoDelegate says why a node that is far from the database runs its transactions itself.
 	NoDelegate string `json:"no_delegate,omitempty"`
-	// Nodes of 0.5.0 and earlier report none of the next three fields.
+
 	TransfersFail bool               `json:"transfers_fail,omitempty"`
 	Failures      []history.Transfer `json:"failures,omitempty"`
 	Events        []history.Event    `json:"events,omitempty"`
 	Stores        []Store            `json:"stores,omitempty"` // without their states
-	// Problems are the Reasons with their types. Nodes of 0.4.0 and earlier have none.
+	// Problems are the Reasons with their types.
 	Problems []diagnosis.Problem `json:"problems,omitempty"`
-	// ReasonsCoverServices is set if Reasons also explain the errors of Services. Nodes of 0.3.0 don't set it.
+	// ReasonsCoverServices is always true. Without it, the last release makes a problem of each error in Services.
 	ReasonsCoverServices bool `json:"reasons_cover_services,omitempty"`
-	// Hosts have sent their reports to this node. Nodes of 0.9.0 and earlier have none.
+	// Hosts have sent their reports to this node.
 	Hosts     []hostreport.Host `json:"hosts,omitempty"`
 	MoreHosts int               `json:"more_hosts,omitempty"`
 	// Unchecked is the number of images that no node has compared with their hash, as this node has last counted.
 	Unchecked int64 `json:"unchecked_images,omitempty"`
-	// TLSAddress is the address of listen.tls for clients. Nodes of 0.9.0 and earlier have none.
+	// TLSAddress is the address of listen.tls for clients.
 	TLSAddress string `json:"tls_address,omitempty"`
-	// Nodes of 0.10.0 and earlier report none of the next three fields.
+	// Nodes of the last release report none of the next three fields.
 	Uploads       []history.Transfer `json:"uploads,omitempty"`
 	APIURL        string             `json:"api_url,omitempty"`
 	FirstCommands []string           `json:"first_commands,omitempty"`

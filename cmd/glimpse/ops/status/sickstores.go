@@ -26,7 +26,7 @@ func (c *Collector) SickStores(ctx context.Context, zones map[string]string) []s
 }
 
 func (r NodeReport) failingStores() (ids []string) {
-	for _, p := range r.problems() {
+	for _, p := range r.Problems {
 		if p.Kind == diagnosis.StoreUnavailable || p.Kind == diagnosis.StoreReadOnly || p.Kind == diagnosis.StoreFull {
 			ids = append(ids, p.Subject)
 		}

@@ -162,7 +162,7 @@ func (s Screen) formatHead(r Report) []string {
 // formatFeature returns the share of the downloads that use a feature, its effect in bytes, and the main reason of the others.
 func (s Screen) formatFeature(label string, u *Usage, bytes int64, effect string) []string {
 	if u == nil {
-		if bytes > 0 { // from nodes of 0.4.0
+		if bytes > 0 {
 			return []string{fmt.Sprintf("%-18s%10s  %s", label, usertext.Bytes(bytes), effect)}
 		}
 		return nil
@@ -177,9 +177,6 @@ func (s Screen) formatFeature(label string, u *Usage, bytes int64, effect string
 	}
 	if bytes > 0 {
 		line += "; since start, " + usertext.Bytes(bytes) + " " + effect
-	}
-	if u.Uncounted > 0 {
-		line += fmt.Sprintf("; not counted, because of an old version: %d of the nodes", u.Uncounted)
 	}
 	if reason, ok := u.mainReason(); ok {
 		return append([]string{line}, s.formatReason(reason)...)

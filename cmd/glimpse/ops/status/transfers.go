@@ -25,7 +25,7 @@ type Transfer struct {
 	Rate  int64    `json:"bytes_per_second"`
 	Age   int64    `json:"seconds"` // since the start of the longest one
 	Nodes []string `json:"nodes,omitempty"`
-	// Clients are those that have begun first. Nodes of 0.10.0 and earlier name none.
+	// Clients are those that have begun first. Nodes of the last release name none.
 	Clients []Client `json:"clients,omitempty"`
 }
 

@@ -38,7 +38,7 @@ func (r *Report) judgeDrains() {
 	}
 }
 
-// level also works for the report of a node of 0.6.0 or earlier, which has no levels.
+// level judges the nodes and the problems. It does not use Report.Level, which a later version may have set.
 func (r *Report) level() diagnosis.Level {
 	level := diagnosis.OK
 	if !r.Works {

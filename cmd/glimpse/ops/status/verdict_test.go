@@ -10,7 +10,7 @@ import (
 	"glimpse/cmd/glimpse/ops/diagnosis"
 )
 
-// reportWith returns a report without levels, like that of 0.6.0.
+// reportWith returns a report without levels.
 func reportWith(ready bool, kinds ...diagnosis.Kind) NodeReport {
 	r := NodeReport{Ready: ready}
 	for _, kind := range kinds {
@@ -101,7 +101,7 @@ func TestManyMildProblemsHideNoFailure(t *testing.T) {
 	}
 }
 
-func TestTerminalJudgesReportOfEarlierVersion(t *testing.T) {
+func TestTerminalJudgesReportWithoutLevel(t *testing.T) {
 	r := Report{Works: true, Problems: []Problem{{Kind: diagnosis.KeystoneUnavailable}}}
 	if got := (Screen{}).Format(r)[1]; got != "BAD" {
 		t.Errorf("%q", got)

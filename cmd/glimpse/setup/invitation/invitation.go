@@ -41,12 +41,12 @@ type Invitation struct {
 	Config     string   `yaml:"config"`
 	// Files has the files that Config names below filesMark. The names of folders end with a slash.
 	Files map[string]string `yaml:"files"`
-	// Sources has the original path of each file or folder, by its name in Files. Invitations of 0.5.0 have none.
+	// Sources has the original path of each file or folder, by its name in Files. It may be empty.
 	Sources map[string]string `yaml:"sources,omitempty"`
 	CA      string            `yaml:"ca"`
 	Cert    string            `yaml:"cert"`
 	Key     string            `yaml:"key"`
-	// HTTPS has the content of Request.HTTPSFile. Invitations of 0.9.0 have none.
+	// HTTPS has the content of Request.HTTPSFile. It may be empty.
 	HTTPS string `yaml:"https,omitempty"`
 	// GossipKeys must be the last value of the file: it ends with exactly one line feed, which Decode can restore.
 	GossipKeys string `yaml:"gossip_keys"`

@@ -191,7 +191,7 @@ type backupHeader struct {
 	Created       time.Time `json:"created"`
 	GlanceSchema  []string  `json:"glance_schema"`
 	GlimpseSchema int64     `json:"glimpse_schema"` // of the database
-	WriterSchema  int64     `json:"writer_schema"`  // the newest one that the writer knows; 0 before 0.4.0
+	WriterSchema  int64     `json:"writer_schema"`  // the newest one that the writer knows; 0 in old backups
 }
 
 // neededSchema returns the schema that a reader must know. A version restores its own backups, also those of a

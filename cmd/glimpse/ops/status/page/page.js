@@ -133,8 +133,7 @@ function usage(u, verb) {
 	return [
 		el("p", { class: "big" }, all > 0 ? percent(u.share) : "–"), all > 0 && bar(u.share, 1),
 		el("p", { class: "quiet" }, all > 0 ? `${u.used} of ${count(all, "download", "downloads")} in ${period} ${u.used === 1 ? "was" : "were"} ${verb}.`
-			: `No suitable download in ${period}.`,
-			u.uncounted_nodes > 0 && ` ${count(u.uncounted_nodes, "node is", "nodes are")} not counted: the version is too old.`),
+			: `No suitable download in ${period}.`),
 		reason && el("div", { class: "reason" },
 			el("p", null, !reason.expected && "⚠ ", `Most frequent reason, for ${count(reason.count, "download", "downloads")}: `, el("code", null, reason.reason)),
 			el("p", null, reason.remedy, "."),
@@ -142,7 +141,6 @@ function usage(u, verb) {
 	]
 }
 
-// Nodes of 0.4.0 report only bytes.
 function showFeatures(r) {
 	const features = [
 		["direct", "Direct downloads", r.direct_downloads, "direct", r.direct_bytes, "went past the load balancer"],
