@@ -37,15 +37,9 @@ groups:
           summary: Users can't reach {{ $labels.job }}{{ range $i, $n := printf "max by (instance) (glimpse_problems{job=%[1]q, kind=~\"endpoint_fails\"}) > 0" $labels.job $labels.kind | query | sortByLabel "instance" }}{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}{{ else if eq $i 5 }} and more{{ end }}{{ end }}
       - alert: GlimpseErrors
         expr: |-
-          sum by (job, route) (rate(glimpse_http_requests_total{route!~"/.*", result="failed"}[5m])
-              or rate(glimpse_http_request_seconds_count{route!~"/.*", code=~"5.."}[5m])
-              unless on (job, instance) glimpse_http_requests_total)
-            / sum by (job, route) (rate(glimpse_http_requests_total{route!~"/.*"}[5m])
-              or rate(glimpse_http_request_seconds_count{route!~"/.*"}[5m])
-              unless on (job, instance) glimpse_http_requests_total) > 0.05
-          and sum by (job, route) (rate(glimpse_http_requests_total{route!~"/.*", result="failed"}[5m])
-              or rate(glimpse_http_request_seconds_count{route!~"/.*", code=~"5.."}[5m])
-              unless on (job, instance) glimpse_http_requests_total) > 0.02
+          sum by (job, route) (rate(glimpse_http_requests_total{route!~"/.*", result="failed"}[5m]))
+            / sum by (job, route) (rate(glimpse_http_requests_total{route!~"/.*"}[5m])) > 0.05
+          and sum by (job, route) (rate(glimpse_http_requests_total{route!~"/.*", result="failed"}[5m])) > 0.02
         for: 5m
         labels:
           severity: critical
@@ -75,8 +69,6 @@ groups:
         expr: |-
           max by (job) (glimpse_registry_unavailable) > 0
           or max by (job) (max_over_time(glimpse_registry_unavailable[2m]) > 0 and changes(glimpse_registry_unavailable[10m]) > 2)
-          or sum by (job) (increase(glimpse_registry_stale_total[2m])
-            unless on (job, instance) last_over_time(glimpse_registry_unavailable[2m])) > 0
         for: 3m
         labels:
           severity: critical
@@ -174,11 +166,7 @@ groups:
           runbook_url: docs/runbook.md#glimpsenodecrashes
           summary: The Glimpse node {{ $labels.instance }} crashes again and again
       - alert: GlimpseSlowDownloads
-        expr: |-
-          histogram_quantile(0.9, sum by (job, le) (rate(glimpse_first_byte_seconds_bucket[10m]))) > 2
-          or histogram_quantile(0.9, sum by (job, le) (
-            rate(glimpse_http_request_seconds_bucket{route="GET /v2/images/{id}/file", code=~"2..|307"}[10m])
-            unless on (job, instance) glimpse_first_byte_seconds_bucket)) > 2
+        expr: histogram_quantile(0.9, sum by (job, le) (rate(glimpse_first_byte_seconds_bucket[10m]))) > 2
         for: 15m
         labels:
           severity: warning
@@ -239,9 +227,7 @@ groups:
           runbook_url: docs/runbook.md#glimpseeventsdropped
           summary: Events of {{ $labels.job }} for {{ $labels.target }} are lost
       - alert: GlimpseCertificateExpires
-        expr: |-
-          min by (job, instance, key) (glimpse_certificate_seconds) < 28 * 86400
-          or min by (job, instance) (glimpse_cluster_certificate_seconds) < 28 * 86400 unless on (job, instance) glimpse_certificate_seconds
+        expr: min by (job, instance, key) (glimpse_certificate_seconds) < 28 * 86400
         for: 1h
         labels:
           severity: warning
@@ -271,11 +257,7 @@ groups:
           runbook_url: docs/runbook.md#glimpsenodesdisagree
           summary: 'The nodes of {{ $labels.job }} have compared themselves, and found: {{ $labels.kind }}'
       - alert: GlimpseCacheTooSmall
-        expr: |-
-          sum by (job) (rate(glimpse_origin_read_bytes_total{for="fill"}[6h])) > 0.5 * sum by (job) (rate(glimpse_sent_bytes_total[6h]))
-          and sum by (job) (rate(glimpse_cache_evicted_bytes_total{tier="disk"}[6h])) > 1e6
-          unless on (job) glimpse_problems{kind=~"cache_too_small"}
-          or max by (job) (glimpse_problems{kind=~"cache_too_small"}) > 0
+        expr: max by (job) (glimpse_problems{kind=~"cache_too_small"}) > 0
         for: 15m
         labels:
           severity: warning

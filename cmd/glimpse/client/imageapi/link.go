@@ -44,7 +44,8 @@ func (s *Session) MakeLink(ctx context.Context, id string, o LinkOptions) (l Lin
 	if json.Unmarshal(a.body, &l) != nil || l.URL == "" {
 		return l, Errorf(Unreachable, "the answer of the Image service contains no link")
 	}
-	if a.header.Get("X-Glimpse-Link-Address") == "request" { // the node sees only what the proxies leave of the endpoint
+	// The node sees only what the proxies have left of the endpoint.
+	if a.header.Get("X-Glimpse-Link-Address") == "request" {
 		_, rest, _ := strings.Cut(l.URL, linkPrefix)
 		l.URL = s.Endpoint + linkPrefix + rest
 	}
