@@ -17,10 +17,12 @@ import (
 //  3. Every other node waits until an owner works with this database, or until an operator claims the database.
 //
 // The list is the table glimpse_members, so a loaded dump replaces it. Each transaction that permits a deletion reads the list.
-// The first form of the list had no seal and no times of stops. Databases still have its rows, which explains the columns:
+// The first form of the list had no seal and no times of stops.
+// Databases still have its rows, which explains the columns:
 //
 //	confirmed  1: an owner; 0: the node waits
-//	since      positive: the time since which the node runs or waits; negative: the time of its stop; 0: a stop without a time
+//	since      positive: the time since which the node runs or waits; negative: the time of its stop;
+//	           0: a stop without a time
 
 const (
 	// restoredMember is a row that waits. It stands for the nodes of a backup, which has no table of nodes.

@@ -10,7 +10,8 @@ import (
 	"glimpse/registry/image"
 )
 
-// sinceCopyJobs is the Node of tasks that every node may run. Databases contain this value, and the last release reads it.
+// sinceCopyJobs is the Node of tasks that every node may run.
+// Databases contain this value, and the last release reads it.
 const sinceCopyJobs = "+jobs"
 
 // errParked ends the run of a task that waits. The end of a job, or the time, makes a node claim the task again.
