@@ -67,6 +67,8 @@ linters:
     rules:
       - path: _test\.go
         linters: [errcheck, bodyclose, revive, forbidigo, noctx]
+      - path: ^cmd/tests/systest/ # also the helpers that the tests share
+        linters: [errcheck, bodyclose, noctx]
       - path: ^bench/
         linters: [errcheck, revive, noctx, forbidigo]
       # S2 is a format between nodes and towards hypervisors. Their running versions can't decode its successor MinLZ.

@@ -7,6 +7,7 @@ export CGO_ENABLED ?= 0
 TAGS := netgo,osusergo
 export GOFLAGS := $(strip $(GOFLAGS) -trimpath -tags=$(TAGS))
 REPORT := go run ./cmd/dev/testreport
+SYSTEST := ./cmd/tests/systest
 # For tests that can be busy for a long time with one subtest.
 SLOW_REPORT := GLIMPSE_TEST_LIMIT=$${GLIMPSE_TEST_LIMIT:-40m} $(REPORT)
 RESULTS ?= bin/release-check
@@ -91,11 +92,13 @@ release-check: go ## all that CI leaves out, in steps; it continues where it sto
 # The longest packages start first, beside all others.
 test: SHELL := /bin/sh
 test: go ## the tests that need only Go: no root, no installation
-	@$(REPORT) -suite quick -tags $(TAGS) ./cmd/tests/systest ./proxy/api/modeltest ./cluster/... ./registry/... ./proxy/api ./...
+	@$(REPORT) -suite quick -tags $(TAGS) $(SYSTEST)/integrity ./proxy/api/modeltest ./cluster/... $(SYSTEST)/... \
+		./registry/... ./proxy/api ./...
 
 test-servers: go ## the tests with real servers, clients and mounts; installs them (Debian or Ubuntu, as root; not with DEPS=skip)
 	@.ci/deps offer
-	@$(WITH_CEPH) $(REPORT) -suite servers -tags $(TAGS),servers$${ceph:+,$$ceph} ./cmd/tests/systest ./cmd/packages ./cmd/packages/helm ./backends/... ./...
+	@$(WITH_CEPH) $(REPORT) -suite servers -tags $(TAGS),servers$${ceph:+,$$ceph} $(SYSTEST)/openstack ./cmd/packages ./cmd/packages/helm \
+		$(SYSTEST)/stores $(SYSTEST)/... ./backends/... ./...
 
 test-ceph: go ## only the tests of the rbd store, which need librbd
 	@$(WITH_CEPH) [ -z "$$ceph" ] || $(REPORT) -tags servers,$$ceph ./backends/rbd ./backends/open
@@ -128,7 +131,8 @@ mutation-test: go ## disable one guard at a time; its test must fail. MUTATIONS=
 	@go run ./cmd/dev/mutationtest $(MUTATIONS)
 
 soak: go ## 30 minutes of mixed load and faults on one node, and 10 minutes with 20 busy nodes
-	@GLIMPSE_SOAK=30m go test -tags $(TAGS),servers,long ./cmd/tests/systest -run '^(TestSoak|TestOverloadedNodesAreNotMarkedDead)$$' -count=1 -v -timeout 60m
+	@GLIMPSE_SOAK=30m go test -tags $(TAGS),servers,long -p 1 $(SYSTEST)/integrity $(SYSTEST)/cluster \
+		-run '^(TestSoak|TestOverloadedNodesAreNotMarkedDead)$$' -count=1 -v -timeout 60m
 
 # The longest package starts first.
 test-race: go ## the tests of make test in the packages with goroutines, under the race detector; needs a C compiler
@@ -136,7 +140,7 @@ test-race: go ## the tests of make test in the packages with goroutines, under t
 		./cmd/glimpse/commands $(CONCURRENT)
 
 race: go ## the tests of make test and make test-servers under the race detector; with TESTS as for test-long
-	@$(WITH_CEPH) CGO_ENABLED=1 $(REPORT) -race -tags $(TAGS),servers$${ceph:+,$$ceph} $(TESTS) ./cmd/tests/systest ./...
+	@$(WITH_CEPH) CGO_ENABLED=1 $(REPORT) -race -tags $(TAGS),servers$${ceph:+,$$ceph} $(TESTS) $(SYSTEST)/... ./...
 
 fuzz: go ## all fuzz targets, 10 minutes in total
 	@.ci/fuzz 600

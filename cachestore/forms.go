@@ -28,7 +28,7 @@ var (
 )
 
 func formsKey(key chunk.Key) chunk.Key {
-	//mutate:replace cmd/tests/systest.TestCompressedChunksSurviveUpgradeAndWayBack "f:" => "g:"
+	//mutate:replace cmd/tests/systest/cluster.TestCompressedChunksSurviveUpgradeAndWayBack "f:" => "g:"
 	return "f:" + key
 }
 

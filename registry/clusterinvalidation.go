@@ -162,8 +162,8 @@ func (l *RecordCache) invalidateZones(ctx context.Context, imageID string, uploa
 		}
 	}
 	for _, n := range l.liveNodes(ctx, committed) {
-		//mutate:false cmd/tests/systest.TestLinearizabilityWithMariaDB
-		//mutate:false cmd/tests/systest.TestImageLifecycleBehindLoadBalancer
+		//mutate:false cmd/tests/systest/cluster.TestLinearizabilityWithMariaDB
+		//mutate:false cmd/tests/systest/cluster.TestImageLifecycleBehindLoadBalancer
 		if needsMessage(n) {
 			result := sendOnce(n)
 			waiting.Go(func() { l.awaitLeases(ctx, n, <-result, committed.Add(n.Lease)) })
@@ -194,7 +194,7 @@ func (l *RecordCache) awaitLeases(ctx context.Context, n NodeRow, err error, unt
 		return
 	}
 	l.reportSilentNode(ctx, n, err)
-	//mutate:delete cmd/tests/systest.TestPausedNodeServesNoStaleRecords
+	//mutate:delete cmd/tests/systest/cluster.TestPausedNodeServesNoStaleRecords
 	//mutate:delete TestWriteWaitsForLeaseOfSilentNode
 	<-ctx.Done()
 }

@@ -109,7 +109,7 @@ func (r *reader) checkVersion() error {
 	if err != nil {
 		return translateError(err)
 	}
-	//mutate:false cmd/tests/systest.TestDownloadNeverMixesVersionsOfOverwrittenFile/without
+	//mutate:false cmd/tests/systest/integrity.TestDownloadNeverMixesVersionsOfOverwrittenFile/without
 	if fileVersion(st) != r.validator {
 		return fmt.Errorf("file: %w", backends.ErrChanged)
 	}

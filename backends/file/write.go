@@ -296,7 +296,7 @@ func (w *writer) Commit(ctx context.Context) (backends.Locator, error) {
 		return backends.Locator{}, err
 	}
 	w.done = true
-	//mutate:replace cmd/tests/systest.TestUploadIsSyncedBeforeItIsAcknowledged w.in.syncEntries(ctx) => nil
+	//mutate:replace cmd/tests/systest/integrity.TestUploadIsSyncedBeforeItIsAcknowledged w.in.syncEntries(ctx) => nil
 	return at, w.in.syncEntries(ctx)
 }
 
@@ -315,7 +315,7 @@ func (w *writer) finishFile(ctx context.Context) error {
 				return err
 			}
 		}
-		//mutate:replace cmd/tests/systest.TestUploadIsSyncedBeforeItIsAcknowledged w.f.Sync() => error(nil)
+		//mutate:replace cmd/tests/systest/integrity.TestUploadIsSyncedBeforeItIsAcknowledged w.f.Sync() => error(nil)
 		if err := w.f.Sync(); err != nil {
 			return err
 		}

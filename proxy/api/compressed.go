@@ -73,7 +73,7 @@ func (r *request) codingFor(d content) (compression.Coding, tally.Reason) {
 	//mutate:false cmd/glimpse/node.TestImageWithoutHashIsNotCompressed
 	case d.ETag == "": // only with a hash, the client notices every fault
 		return "", compression.NoHash
-	//mutate:false cmd/tests/systest.TestOnlyWholeDownloadsOfKnownClientsAreCompressed
+	//mutate:false cmd/tests/systest/clients.TestOnlyWholeDownloadsOfKnownClientsAreCompressed
 	case !r.http.Request.Header.IsHTTP11(): // HTTP/1.0 has no chunks, so a cut response would look complete
 		return "", compression.HTTP10
 	case own && coding == "" && !strings.Contains(offer, "zstd"): // glimpse pull measures the connection itself

@@ -10,6 +10,6 @@ import (
 //
 // A node in front of this one has the same User-Agent, but no manifest. It would pass wrong bytes on to its clients.
 func (r *request) checksDataItself() bool {
-	//mutate:replace cmd/tests/systest.TestWrongAnswerOfStoreCutsNoClient r.headerValues("Via") => nil
+	//mutate:replace cmd/tests/systest/integrity.TestWrongAnswerOfStoreCutsNoClient r.headerValues("Via") => nil
 	return r.header("User-Agent") == httpread.OwnAgent && !upstream.HasPassedNode(r.headerValues("Via"))
 }

@@ -63,7 +63,7 @@ func (r *request) beginTransfer() {
 	t.IsForCopy = r.header(image.PurposeHeader) == image.PurposeCopy
 	r.transfer = r.server.cfg.History.Begin(t)
 	r.traceCtx = r.transfer.Attach(r.traceCtx)
-	//mutate:false cmd/tests/systest.TestPullGetsChunkWhileItArrives
+	//mutate:false cmd/tests/systest/integrity.TestPullGetsChunkWhileItArrives
 	if r.checksDataItself() {
 		r.traceCtx = chunk.WithEarlyBytes(r.traceCtx)
 	}

@@ -28,7 +28,7 @@ func (r *request) wasRedirected() bool { return r.http.QueryArgs().Has(ticketPar
 // redirectDownload sends the client to a node that it reaches without the load balancer, if there is one for it. Call
 // it only for a permitted download that would begin now, so that errors never take a detour.
 func (r *request) redirectDownload(m image.Image) (redirected bool) {
-	//mutate:false cmd/tests/systest.TestDownloadsGoPastLoadBalancer
+	//mutate:false cmd/tests/systest/cluster.TestDownloadsGoPastLoadBalancer
 	if r.wasRedirected() { // at most one redirect, also if the address of this node leads through a proxy
 		return false
 	}

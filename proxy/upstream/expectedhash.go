@@ -189,7 +189,7 @@ func (c imageCall) findExpectation(ctx context.Context) (m image.Image, expected
 		return m, "", err
 	}
 	wanted := m.Clone()
-	//mutate:false cmd/tests/systest.TestNodeInFrontChecksExpectedHash
+	//mutate:false cmd/tests/systest/upstream.TestNodeInFrontChecksExpectedHash
 	if m.InheritsExpectedHash() {
 		delete(wanted.Properties, image.ExpectedHashProperty)
 	}
@@ -216,7 +216,7 @@ func (c imageCall) findExpectation(ctx context.Context) (m image.Image, expected
 // refuseUncheckedData precedes a request after which the upstream service reads data that does not pass this node.
 func (c imageCall) refuseUncheckedData(ctx context.Context) error {
 	_, expected, err := c.findExpectation(ctx)
-	//mutate:true cmd/tests/systest.TestNodeInFrontChecksExpectedHash
+	//mutate:true cmd/tests/systest/upstream.TestNodeInFrontChecksExpectedHash
 	if expected == "" {
 		return err
 	}
@@ -297,7 +297,7 @@ func (b *comparedBody) Read(p []byte) (int, error) {
 		_, err = b.data.Peek(1)
 	}
 	if errors.Is(err, io.EOF) {
-		//mutate:false cmd/tests/systest.TestNodeInFrontChecksExpectedHash
+		//mutate:false cmd/tests/systest/upstream.TestNodeInFrontChecksExpectedHash
 		if wrong := b.expected.Check(image.SumOf(b.sum)); wrong != nil {
 			b.beforeAbort()
 			b.wrong.Store(&wrong)

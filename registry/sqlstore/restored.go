@@ -21,7 +21,7 @@ func (w *writer) adaptRecords(parts *backup.PartWriter, keepsCredentials bool) {
 	// The cluster of the backup may still work with the same stores.
 	//mutate:delete TestRestoredDatabaseHasNoOwner
 	w.Exec(w.db.dialect.InsertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 0, 0)", restoredMember)
-	//mutate:delete cmd/tests/systest.TestUnknownObjectsAreProblemsOnlyAfterARestore/sqlite
+	//mutate:delete cmd/tests/systest/stores.TestUnknownObjectsAreProblemsOnlyAfterARestore/sqlite
 	w.Exec(w.db.dialect.InsertIgnore()+" glimpse_setting (name, value) VALUES (?, 'true')", restoredSetting)
 }
 

@@ -42,7 +42,7 @@ type attachCmd struct {
 
 // Run serves the disk in the image until a signal arrives.
 func (c attachCmd) Run(ctx context.Context, out io.Writer) error {
-	//mutate:replace cmd/tests/systest.TestSocketOfAttachIsOnlyForUserAndGroup 0o600 => 0o666
+	//mutate:replace cmd/tests/systest/clients.TestSocketOfAttachIsOnlyForUserAndGroup 0o600 => 0o666
 	gid, mode := -1, os.FileMode(0o600)
 	if c.Group != "" {
 		if c.Socket == "" { // other users can't enter the folder for the data
@@ -55,7 +55,7 @@ func (c attachCmd) Run(ctx context.Context, out io.Writer) error {
 		if err != nil {
 			return &imageapi.Error{Code: imageapi.Usage, Msg: "--group", Err: err}
 		}
-		//mutate:replace cmd/tests/systest.TestSocketOfAttachIsOnlyForUserAndGroup 0o660 => 0o666
+		//mutate:replace cmd/tests/systest/clients.TestSocketOfAttachIsOnlyForUserAndGroup 0o660 => 0o666
 		mode = 0o660
 	}
 	return runInterruptible(ctx, func(ctx context.Context) error {
@@ -117,7 +117,7 @@ func (c attachCmd) Run(ctx context.Context, out io.Writer) error {
 		if c.Complete != nil && *c.Complete {
 			disk.Complete()
 		}
-		//mutate:replace cmd/tests/systest.TestSocketOfAttachIsOnlyForUserAndGroup gid => min(gid, -1)
+		//mutate:replace cmd/tests/systest/clients.TestSocketOfAttachIsOnlyForUserAndGroup gid => min(gid, -1)
 		ln, err := unixsocket.Listen(ctx, c.Socket, mode, gid)
 		if c.Group != "" && errors.Is(err, syscall.EPERM) {
 			return fmt.Errorf("%w; only root and members can use --group %s", err, c.Group)

@@ -70,7 +70,7 @@ func (c mountCmd) Run(ctx context.Context) error {
 			uid, err = strconv.ParseUint(u.Uid, 10, 32)
 		}
 		if err == nil { // Debian and Red Hat have different names for the user of qemu
-			//mutate:replace cmd/tests/systest.TestOnlyUsersOfFlagReadMountedDisk uint32(uid) => uint32(uid), uint32(uid+1)
+			//mutate:replace cmd/tests/systest/clients.TestOnlyUsersOfFlagReadMountedDisk uint32(uid) => uint32(uid), uint32(uid+1)
 			m.Users = append(m.Users, uint32(uid))
 		}
 	}

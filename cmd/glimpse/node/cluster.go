@@ -184,7 +184,7 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 		return fmt.Errorf("listen.peer: %w", err)
 	}
 	var dialPeer func(context.Context, string, string) (net.Conn, error)
-	//mutate:false cmd/tests/systest.TestOtherAccountsCannotUseClusterWithoutKeys
+	//mutate:false cmd/tests/systest/node.TestOtherAccountsCannotUseClusterWithoutKeys
 	if cl.identity == nil { // without certificates, the account of the other side decides
 		guard := loopback.NewGuard()
 		ln = guard.Protect(ln, n.log)
@@ -200,7 +200,7 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 		pace = profileTimeouts["wan"]
 	}
 	cl.peers = transport.NewClient(transport.ClientConfig{
-		//mutate:replace cmd/tests/systest.TestTrialStaysOutOfProduction/this_version c.Trial => false
+		//mutate:replace cmd/tests/systest/cluster.TestTrialStaysOutOfProduction/this_version c.Trial => false
 		Trial: c.Trial,
 		Self:  id, Identity: cl.identity, Log: n.log, StallTimeout: pace.stall, ConnectTimeout: pace.connect, Compress: func(n placement.Node) bool { return n.Zone != c.Node.Zone },
 		OverWAN:  c.Cluster.Profile == "wan" || c.Cluster.Edge,
@@ -225,7 +225,7 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 	})
 	cl.images = images
 	cl.server = transport.NewServer(transport.ServerConfig{
-		//mutate:replace cmd/tests/systest.TestTrialStaysOutOfProduction/this_version c.Trial => false
+		//mutate:replace cmd/tests/systest/cluster.TestTrialStaysOutOfProduction/this_version c.Trial => false
 		Trial: c.Trial,
 		//mutate:replace TestConfiguredSecretsProtectConnectionsBetweenNodes Identity: cl.identity, =>
 		Node: id, Geometry: g, Local: n.tracer.LocalCache(images.Peers), Inventory: cl.handover, Identity: cl.identity, Log: n.log, EdgeRelay: cl.edges,
@@ -290,12 +290,12 @@ func (n *Node) joinCluster(ctx context.Context) error {
 		return err
 	}
 	cl.members, err = membership.New(membership.Config{
-		//mutate:replace cmd/tests/systest.TestTrialStaysOutOfProduction/this_version c.Trial => false
+		//mutate:replace cmd/tests/systest/cluster.TestTrialStaysOutOfProduction/this_version c.Trial => false
 		Trial: c.Trial,
 		Self:  describeSelf(c, id, epoch), Bind: c.Listen.Gossip, Advertise: c.Cluster.Advertise.Gossip, Label: gossipLabel(c),
 		//mutate:replace TestConfiguredSecretsProtectConnectionsBetweenNodes Keyring: c.Cluster.KeyringFile, =>
 		Keyring: c.Cluster.KeyringFile, Join: c.Cluster.Join, ListAddresses: listAddresses, Profile: c.Cluster.Profile, Log: n.log,
-		//mutate:replace cmd/tests/systest.TestOtherAccountsCannotUseClusterWithoutKeys loopback.NewGuard() => nil
+		//mutate:replace cmd/tests/systest/node.TestOtherAccountsCannotUseClusterWithoutKeys loopback.NewGuard() => nil
 		Guard: loopback.NewGuard(),
 	})
 	if err != nil {

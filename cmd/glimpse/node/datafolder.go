@@ -68,7 +68,7 @@ func (n *Node) stopStep(step func() error) error {
 			return err
 		case <-time.After(stopPatience):
 		}
-		//mutate:false cmd/tests/systest.TestNodeServesAndStopsWithSilentDataFolder
+		//mutate:false cmd/tests/systest/faults.TestNodeServesAndStopsWithSilentDataFolder
 		if d.Fault() == disk.Silent {
 			n.log.Warn("data_dir does not answer: the stop continues without a part that waits for it")
 			return nil

@@ -134,7 +134,7 @@ func (n *Node) offerDownloads() direct.Offer {
 	if ready, _ := n.health.ready(); !ready || !n.servesNewCallers() || directAuth(c) == "" || c.Node.Role == "client" {
 		return direct.Offer{}
 	}
-	//mutate:false cmd/tests/systest.TestAcceptedClientsGetDataAtLimitOfOpenFiles
+	//mutate:false cmd/tests/systest/node.TestAcceptedClientsGetDataAtLimitOfOpenFiles
 	if n.toClients.LacksFiles(time.Second) { // a redirected client would wait for its connection
 		return direct.Offer{}
 	}

@@ -234,7 +234,7 @@ func (s *imageService) openAPI(ctx context.Context) error {
 	}
 	s.imageSchema = cfg.Properties
 	if s.cluster != nil {
-		//mutate:delete cmd/tests/systest.TestOtherNodeRefusesRestOfRefusedUpload
+		//mutate:delete cmd/tests/systest/cluster.TestOtherNodeRefusesRestOfRefusedUpload
 		cfg.Peers = upstreamPeers{s.cluster}
 	}
 	if s.proxy, err = api.New(cfg); err != nil {

@@ -60,7 +60,7 @@ func (f *ownFiles) checkDrain(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("the node was not drained, because it may have the only copy of images; --force skips this check: %w", err)
 	}
-	//mutate:true cmd/tests/systest.TestDrainKeepsTheOnlyCopy
+	//mutate:true cmd/tests/systest/cluster.TestDrainKeepsTheOnlyCopy
 	//mutate:true TestOnlyCopyPreventsDrainAndIsMissed
 	if len(only) == 0 {
 		return nil

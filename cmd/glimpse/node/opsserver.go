@@ -78,7 +78,7 @@ func onlyOperators(hosts api.HostGuard, accounts *loopback.Guard, next http.Hand
 			return
 		}
 		remote, _ := netip.ParseAddrPort(r.RemoteAddr) // the guard refuses an invalid address
-		//mutate:false cmd/tests/systest.TestOperatorAPIServesOnlyOperators
+		//mutate:false cmd/tests/systest/node.TestOperatorAPIServesOnlyOperators
 		if err := accounts.CheckClient(r.Context(), local, net.TCPAddrFromAddrPort(remote)); err != nil {
 			code := http.StatusServiceUnavailable
 			if _, ok := errors.AsType[*loopback.Refusal](err); ok {

@@ -103,7 +103,7 @@ func openAuth(ctx context.Context, c config.Config, log *slog.Logger) (identity.
 		//mutate:replace TestIdentityHeadersCountOnlyFromConfiguredProxies c.Auth.TrustedHeaders.From => trustedProxies(c)
 		return identity.TrustedHeaders(c.Auth.TrustedHeaders.From), nil
 	case "local":
-		//mutate:replace cmd/tests/systest.TestPackagedConfigurationServesOnlyOperators identity.Local() => identity.None()
+		//mutate:replace cmd/tests/systest/node.TestPackagedConfigurationServesOnlyOperators identity.Local() => identity.None()
 		return identity.Local(), nil
 	}
 	return identity.None(), nil
@@ -113,7 +113,7 @@ func openAuth(ctx context.Context, c config.Config, log *slog.Logger) (identity.
 func openQuotas(n *Node, r registry.Quotas) (*quota.Service, error) {
 	//mutate:replace TestConfiguredLimitsRefuseRequests int64(n.config.API.UserStorageQuota) => 0
 	c := quota.Config{Registry: r, Storage: int64(n.config.API.UserStorageQuota), OnRefuse: func(limit string) { n.metrics.overQuota.WithLabelValues(limit).Inc() }}
-	//mutate:false cmd/tests/systest.TestKeystoneLimitsApply
+	//mutate:false cmd/tests/systest/openstack.TestKeystoneLimitsApply
 	if n.config.API.UseKeystoneLimits {
 		limits, err := quota.NewKeystone(n.config.Auth.Keystone)
 		if err != nil {

@@ -51,6 +51,11 @@ func needsMoreThanGo(e ast.Expr) bool {
 	return false
 }
 
+// isTestCode also accepts the helpers that the system tests share.
+func isTestCode(path string) bool {
+	return strings.HasSuffix(path, "_test.go") || strings.Contains(path, "/systest/") && filepath.Ext(path) == ".go"
+}
+
 // Two more guards work while the tests run: testenv refuses to start other programs, and make test removes them from PATH.
 func TestTestsWithoutTagNeedOnlyGo(t *testing.T) {
 	checked := 0
@@ -58,14 +63,15 @@ func TestTestsWithoutTagNeedOnlyGo(t *testing.T) {
 		if err == nil && d.IsDir() && path != root && (d.Name() == "bin" || d.Name()[0] == '.') {
 			return fs.SkipDir
 		}
-		if err != nil || !strings.HasSuffix(path, "_test.go") {
+		if err != nil || !isTestCode(path) {
 			return err
 		}
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return err
 		}
-		if strings.HasSuffix(path, "_servers_test.go") != strings.HasPrefix(string(text), "//go:build servers\n") {
+		named := strings.HasSuffix(path, "_servers_test.go") || strings.HasSuffix(path, "_servers.go")
+		if named != strings.HasPrefix(string(text), "//go:build servers\n") {
 			t.Errorf("%s: exactly the files NAME_servers_test.go begin with the line //go:build servers", path)
 		}
 		if plain, err := build.Default.MatchFile(filepath.Split(path)); err != nil || !plain {

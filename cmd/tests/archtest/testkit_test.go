@@ -28,7 +28,7 @@ var freshSeed = regexp.MustCompile(`[^.\w]rand\.(N|(Int|Uint)(32|64)?N|Uint(32|6
 
 func TestTestsShareToolsAndSeeds(t *testing.T) {
 	testkit.Must(t, filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, "_test.go") {
+		if err != nil || !isTestCode(path) {
 			return err
 		}
 		text, err := os.ReadFile(path)

@@ -62,7 +62,7 @@ func canOpenFile() bool {
 
 // awaitRoom leaves new connections in the queue of the kernel, where they need no file.
 func (l *listener) awaitRoom() error {
-	//mutate:replace cmd/tests/systest.TestAcceptedClientsGetDataAtLimitOfOpenFiles l.tracker.isFull() => false
+	//mutate:replace cmd/tests/systest/node.TestAcceptedClientsGetDataAtLimitOfOpenFiles l.tracker.isFull() => false
 	for began := time.Now(); l.tracker.isFull(); {
 		if l.closed.Load() {
 			return net.ErrClosed

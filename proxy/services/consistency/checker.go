@@ -151,7 +151,7 @@ func (r *run) report(p Problem) {
 func (r *run) reportUnknown(p Problem) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	//mutate:true cmd/tests/systest.TestUnknownObjectsAreProblemsOnlyAfterARestore/sqlite
+	//mutate:true cmd/tests/systest/stores.TestUnknownObjectsAreProblemsOnlyAfterARestore/sqlite
 	if r.Restored {
 		r.result.SinceRestore++
 	} else {

@@ -39,7 +39,7 @@ func (s *Session) CompressDownloads() { s.compressesDownloads.Store(true) }
 func (s *Session) openFile(
 	ctx context.Context, base, id string, size int64, header http.Header, stall time.Duration,
 ) (*http.Response, error) {
-	//mutate:replace cmd/tests/systest.TestGuestsAndDownloadsContinueAfterConversion (size, => (0,
+	//mutate:replace cmd/tests/systest/clients.TestGuestsAndDownloadsContinueAfterConversion (size, => (0,
 	header.Set(image.FileSizeHeader, strconv.FormatInt(size, 10))
 	header.Set("User-Agent", httpread.OwnAgent)
 	if s.compressesDownloads.Load() {

@@ -84,7 +84,7 @@ func (r *Replicator) wantedAttributes(source imageapi.Record) imageapi.Record {
 // firstAttributes returns the attributes of a copy whose data is not yet complete and correct.
 func (r *Replicator) firstAttributes(source imageapi.Record) imageapi.Record {
 	a := r.wantedAttributes(source)
-	//mutate:replace cmd/tests/systest.TestReplicateBetweenGlanceAndGlimpse "private" => a["visibility"]
+	//mutate:replace cmd/tests/systest/clients.TestReplicateBetweenGlanceAndGlimpse "private" => a["visibility"]
 	a["visibility"] = "private"
 	a["os_hidden"], a["protected"] = true, false
 	// Such a tag names the file that the source has received, and the data may be the unpacked or converted disk. So the

@@ -162,7 +162,7 @@ func (r *Replicator) completeCopy(ctx context.Context, c Comparison) (err error)
 			return err
 		}
 	}
-	//mutate:replace cmd/tests/systest.TestReplicateBetweenGlanceAndGlimpse !isCopyOfData(c.Source, c.Copy) => false
+	//mutate:replace cmd/tests/systest/clients.TestReplicateBetweenGlanceAndGlimpse !isCopyOfData(c.Source, c.Copy) => false
 	if !isCopyOfData(c.Source, c.Copy) {
 		return otherDataError(c.Copy)
 	}

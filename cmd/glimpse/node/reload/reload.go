@@ -116,7 +116,7 @@ func Accept(ctx context.Context, log *slog.Logger) (_ <-chan Call, stop func()) 
 // answerReload serves one caller. Like a signal, the socket is for root and for the node's own user.
 func answerReload(ctx context.Context, conn net.Conn, calls chan<- Call) {
 	defer conn.Close()
-	//mutate:false cmd/tests/systest.TestOtherUserCannotReloadNode
+	//mutate:false cmd/tests/systest/node.TestOtherUserCannotReloadNode
 	if uid := int(unixsocket.Peer(conn).Uid); uid != 0 && uid != os.Geteuid() {
 		return
 	}

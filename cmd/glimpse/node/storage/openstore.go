@@ -28,7 +28,7 @@ func (s *Stores) openStore(ctx context.Context, id string) (origin.Store, error)
 	oc.ReadOnly = oc.ReadOnly || s.Config.IsTemporary(oc)
 	if f, ok := oc.Driver.(*open.File); ok {
 		verifyFolders(f, oc, s.Config, s.NodeID, folderRecords{savedMarkers{s.DB.Settings, s.Saved}, s.DB.Inventory})
-		//mutate:replace cmd/tests/systest.TestFolderWithoutImagesIsMissedOnlyIfUploadsNeedIt && => ||
+		//mutate:replace cmd/tests/systest/stores.TestFolderWithoutImagesIsMissedOnlyIfUploadsNeedIt && => ||
 		f.Optional = id != s.Config.DefaultStore && len(oc.Keep) == 0 // otherwise, uploads or copies need the folder
 		if s.looksOnly {
 			f.Registry, f.LookOnly = nil, true

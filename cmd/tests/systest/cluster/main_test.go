@@ -1,0 +1,9 @@
+package cluster
+
+import (
+	"testing"
+
+	"glimpse/cmd/tests/systest/nodetest"
+)
+
+func TestMain(m *testing.M) { nodetest.Main(m) }

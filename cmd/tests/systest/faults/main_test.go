@@ -1,0 +1,9 @@
+package faults
+
+import (
+	"testing"
+
+	"glimpse/cmd/tests/systest/nodetest"
+)
+
+func TestMain(m *testing.M) { nodetest.Main(m) }

@@ -1,8 +1,0 @@
-//go:build long
-
-package systest
-
-import "testing"
-
-// See TestToolsExplainIncidents. -run 'EachIncident/small-cache' chooses a row.
-func TestToolsExplainEachIncident(t *testing.T) { runIncidents(t, incidents) }
