@@ -11,22 +11,17 @@ import (
 	"glimpse/proxy/reports/tally"
 	"glimpse/proxy/sending/clientconn"
 	"glimpse/proxy/sending/compression"
-	"glimpse/registry/image"
 )
 
-// allowCompression lets sendData compress the data, which must be all bytes of o. Responses of other routes are never
-// compressed.
-func (r *request) allowCompression(o chunk.Object) { r.compressible = &o }
-
 // insistsOnZstd reports whether glimpse replicate asks, which needs no api.compress_downloads.
-func (r *request) insistsOnZstd() bool {
-	return r.header(httpread.CodingsHeader) == "zstd" && r.header("User-Agent") == httpread.OwnAgent
+func (d *download) insistsOnZstd() bool {
+	return d.request.header(httpread.CodingsHeader) == "zstd" && d.request.header("User-Agent") == httpread.OwnAgent
 }
 
 // compressionSettings returns the settings for this download. Without Codings, the node does not compress it.
-func (r *request) compressionSettings() (s compression.Settings) {
-	if c := r.server.cfg.Compression; c != nil {
-		if s = c.Settings; r.insistsOnZstd() {
+func (d *download) compressionSettings() (s compression.Settings) {
+	if c := d.request.server.cfg.Compression; c != nil {
+		if s = c.Settings; d.insistsOnZstd() {
 			s.Codings = []string{string(compression.Zstd)}
 		}
 	}
@@ -34,16 +29,16 @@ func (r *request) compressionSettings() (s compression.Settings) {
 }
 
 // chooseCoding returns the coding in which the client may get the data, or "". It sets the headers that belong to this choice.
-func (r *request) chooseCoding(d content) compression.Coding {
-	c := r.compressionSettings()
-	if len(c.Codings) == 0 || !r.http.IsGet() {
+func (d *download) chooseCoding() compression.Coding {
+	c := d.compressionSettings()
+	if len(c.Codings) == 0 || !d.request.http.IsGet() {
 		return ""
 	}
-	h := &r.http.Response.Header
-	if r.compressible != nil && d.ETag != "" && d.Size != 0 && !r.wantsUncompressedRange() {
+	h := &d.request.http.Response.Header
+	if d.object != nil && d.etag != "" && d.size != 0 && !d.wantsUncompressedRange() {
 		h.Add("Vary", "Accept-Encoding, User-Agent")
 	}
-	coding, why := r.codingFor(d)
+	coding, why := d.possibleCoding()
 	if why == compression.FastConnection && c.Choose("zstd") != "" {
 		h.Set(httpread.CodingsHeader, "zstd")
 	}
@@ -51,27 +46,29 @@ func (r *request) chooseCoding(d content) compression.Coding {
 }
 
 // wantsUncompressedRange reports whether another program than Glimpse asks for a range.
-func (r *request) wantsUncompressedRange() bool {
+func (d *download) wantsUncompressedRange() bool {
+	r := d.request
 	return r.header("User-Agent") != httpread.OwnAgent && (r.hasHeader("Range") || r.hasHeader("Content-Range"))
 }
 
-// codingFor returns a coding, or the reason why the download has none. Reasons that an operator must repair come last, so that
-// downloads for which compression is not meant raise no alarm.
-func (r *request) codingFor(d content) (compression.Coding, tally.Reason) {
-	c, agent := r.compressionSettings(), r.header("User-Agent")
+// possibleCoding returns a coding, or the reason why the download has none. Reasons that an operator must repair
+// come last, so that downloads for which compression is not meant raise no alarm.
+func (d *download) possibleCoding() (compression.Coding, tally.Reason) {
+	r := d.request
+	c, agent := d.compressionSettings(), r.header("User-Agent")
 	offer := strings.Join(r.headerValues("Accept-Encoding"), ",")
 	own, coding := agent == httpread.OwnAgent, c.Choose(offer)
 	switch {
-	case r.compressible == nil:
+	case d.object == nil:
 		return "", compression.OtherRoute
 	case !own && !c.Decodes(agent):
 		return "", compression.OtherProgram
-	case r.wantsUncompressedRange() || r.hasHeader("If-Match"): // If-Match can only name the uncompressed data
+	case d.wantsUncompressedRange() || r.hasHeader("If-Match"): // If-Match can only name the uncompressed data
 		return "", compression.Range
-	case d.Size == 0:
+	case d.size == 0:
 		return "", compression.DoesNotShrink
 	//mutate:false cmd/glimpse/node.TestImageWithoutHashIsNotCompressed
-	case d.ETag == "": // only with a hash, the client notices every fault
+	case d.etag == "": // only with a hash, the client notices every fault
 		return "", compression.NoHash
 	//mutate:false cmd/tests/systest/clients.TestOnlyWholeDownloadsOfKnownClientsAreCompressed
 	case !r.http.Request.Header.IsHTTP11(): // HTTP/1.0 has no chunks, so a cut response would look complete
@@ -90,34 +87,33 @@ func codedETag(etag string, coding compression.Coding) string {
 	return strings.TrimSuffix(etag, `"`) + "-" + string(coding) + `"`
 }
 
-// compressBody returns a body with the data of plain in a coding, and sets its headers. It counts the download, and
+// compressBody returns a body with the data of plain in d.coding, and sets its headers. It counts the download, and
 // returns nil if the download is not compressed.
-func (r *request) compressBody(
-	ctx context.Context, m image.Image, d content, part byteRange, coding compression.Coding, plain chunk.Body,
-	p *clientconn.Pacer,
-) *compression.Body {
+func (d *download) compressBody(ctx context.Context, plain chunk.Body, p *clientconn.Pacer) *compression.Body {
+	r := d.request
 	c, h := r.server.cfg.Compression, &r.http.Response.Header
-	if len(r.compressionSettings().Codings) == 0 {
+	if len(d.compressionSettings().Codings) == 0 {
 		return nil
 	}
 	client := compression.Client{
-		Coding: coding, Address: r.server.clientAddress(r.http), Meter: deliveryMeter(r.http.Conn(), p),
-		ReadsInTurn: r.insistsOnZstd(),
+		Coding: d.coding, Address: r.server.clientAddress(r.http), Meter: deliveryMeter(r.http.Conn(), p),
+		ReadsInTurn: d.insistsOnZstd(),
 	}
-	if coding == "" {
-		_, why := r.codingFor(d)
+	if d.coding == "" {
+		_, why := d.possibleCoding()
 		c.Skip(why, client.Address)
 		return nil
 	}
+	m := &d.image
 	rawDisk := m.DiskFormat != nil && *m.DiskFormat == "raw" && (m.ContainerFormat == nil || *m.ContainerFormat != "compressed")
-	if !c.Shrinks(ctx, *r.compressible, rawDisk) {
+	if !c.Shrinks(ctx, *d.object, rawDisk) {
 		c.Skip(compression.DoesNotShrink, client.Address)
 		return nil
 	}
-	h.Set("Content-Encoding", string(coding))
-	h.Set("ETag", "W/"+codedETag(d.ETag, coding))
+	h.Set("Content-Encoding", string(d.coding))
+	h.Set("ETag", "W/"+codedETag(d.etag, d.coding))
 	h.Del("Accept-Ranges") // ranges count the bytes of the uncompressed data
-	return c.NewBody(ctx, client, *r.compressible, part.off, part.n, plain)
+	return c.NewBody(ctx, client, *d.object, d.part.off, d.part.n, plain)
 }
 
 // deliveryMeter asks the kernel what the client has acknowledged. The time of writes would show nothing until the send buffer,

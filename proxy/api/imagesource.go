@@ -42,14 +42,9 @@ type imageFile struct {
 type registryImages struct{ *Server }
 
 func (registryImages) load(r *request) (image.Image, error) {
-	//mutate:replace TestImageAccessByVisibilityAndRole "download_image" => "get_image"
-	m, err := r.loadImage("download_image")
-	//mutate:false TestDeactivatedImageIsReadableOnlyByAdmins
-	if err == nil && m.Status == image.Deactivated && !r.isAdmin {
-		err = errDeactivated
-	}
-	r.noteLocations(m)
-	return m, err
+	d := download{request: r}
+	err := d.authorize()
+	return d.image, err
 }
 
 func (registryImages) withdrawn(string) (m image.Image, ok bool) { return m, false }

@@ -38,7 +38,7 @@ func (s *Server) linkHandler(route string, check func(*request) (links.Grant, er
 		if err != nil {
 			return err
 		}
-		return r.downloadGranted(g)
+		return downloadGranted(r, g)
 	}))
 }
 
@@ -86,7 +86,7 @@ func checkSwiftURL(r *request) (links.Grant, error) {
 
 // downloadGranted sends the image of the path, if the grant still applies to it. The data is never compressed: many programs
 // that read links offer a coding and don't decode it.
-func (r *request) downloadGranted(g links.Grant) error {
+func downloadGranted(r *request, g links.Grant) error {
 	m, err := r.loadAnyImage(r.server.cfg.Images.Get)
 	if err != nil {
 		return err
@@ -109,17 +109,18 @@ func (r *request) downloadGranted(g links.Grant) error {
 		return errNoData
 	//mutate:false cmd/glimpse/commands.TestLinkHasLifetimeAndContentOfItsFlags
 	case g.Raw:
-		return r.sendDisk(m)
+		return sendDisk(r, m)
 	}
-	d, err := r.server.cfg.Downloader.Data(r.ctx, m)
+	data, err := r.server.cfg.Downloader.Data(r.ctx, m)
 	if errors.Is(err, origin.ErrNoData) {
 		return errNoData // the owner of a link would take 204 for an empty file
 	}
 	if err != nil {
 		return err
 	}
-	//mutate:replace cmd/glimpse/node.TestLinksAreNeverCompressed return r.sendData => r.allowCompression(d.Object()); return r.sendData
-	return r.sendData(m, content{Size: d.Size, ETag: d.ETag, Open: d.Download})
+	//mutate:replace cmd/glimpse/node.TestLinksAreNeverCompressed object: nil => object: new(data.Object())
+	d := download{request: r, image: m, size: data.Size, etag: data.ETag, open: data.Download, object: nil}
+	return d.send()
 }
 
 var errNoData = image.Errorf(image.NotFound, "The image has no data.")

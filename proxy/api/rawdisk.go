@@ -37,20 +37,20 @@ func downloadDisk(r *request) error {
 	if err != nil {
 		return err
 	}
-	return r.sendDisk(m)
+	return sendDisk(r, m)
 }
 
 // hashPatience is the time for which requests for a part of a disk wait for the first hash of its image. It is shorter
 // than the timeouts of load balancers.
 const hashPatience = 25 * time.Second
 
-func (r *request) sendDisk(m image.Image) error {
+func sendDisk(r *request, m image.Image) error {
 	d, file, err := r.openDisk(m, true)
 	if err != nil {
 		return err
 	}
 	// A range without the end has nothing to hold back, and its client has no hash of the disk.
-	part, _, rangeErr := r.requestedRange(content{Size: d.Size, ETag: file.etag})
+	part, _, rangeErr := r.requestedRange(d.Size, file.etag)
 	//mutate:false TestPartsOfUncheckedDiskWaitForHash
 	if d.IsDecoded() && rangeErr == nil && part.off+part.n < d.Size && !r.http.IsHead() {
 		if d, file, err = r.awaitHash(m, d, file, hashPatience); err != nil {
@@ -60,7 +60,8 @@ func (r *request) sendDisk(m image.Image) error {
 	if d.IsDecoded() {
 		m.Checksum = nil // of the file
 	}
-	return r.sendData(m, content{d.Size, file.etag, file.download(d)})
+	raw := download{request: r, image: m, size: d.Size, etag: file.etag, open: file.download(d)}
+	return raw.send()
 }
 
 // awaitHash takes the results of openDisk, and returns them for data whose hash agrees with the record.

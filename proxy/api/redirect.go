@@ -14,7 +14,6 @@ import (
 	"glimpse/proxy/sending/delivery"
 	"glimpse/proxy/sending/direct"
 	"glimpse/proxy/upstream"
-	"glimpse/registry/image"
 
 	"github.com/valyala/fasthttp"
 )
@@ -27,16 +26,17 @@ func (r *request) wasRedirected() bool { return r.http.QueryArgs().Has(ticketPar
 
 // redirectDownload sends the client to a node that it reaches without the load balancer, if there is one for it. Call
 // it only for a permitted download that would begin now, so that errors never take a detour.
-func (r *request) redirectDownload(m image.Image) (redirected bool) {
+func (d *download) redirectDownload() (redirected bool) {
+	r := d.request
 	//mutate:false cmd/tests/systest/cluster.TestDownloadsGoPastLoadBalancer
 	if r.wasRedirected() { // at most one redirect, also if the address of this node leads through a proxy
 		return false
 	}
-	d := direct.Download{ImageID: m.ID, Began: r.start}
-	if o := r.compressible; o != nil { // the response has the bytes of this object
-		d.Data = direct.Data{Key: string(o.Key), Size: o.Size}
+	wanted := direct.Download{ImageID: d.image.ID, Began: r.start}
+	if o := d.object; o != nil { // the response has the bytes of this object
+		wanted.Data = direct.Data{Key: string(o.Key), Size: o.Size}
 	}
-	target, ok := r.chooseTarget(d)
+	target, ok := r.chooseTarget(wanted)
 	if !ok {
 		return false
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"glimpse/cachestore/chunk"
 	"glimpse/proxy/access/identity"
 	"glimpse/proxy/access/policy"
 	"glimpse/proxy/reports/history"
@@ -56,7 +55,6 @@ type request struct {
 	hasLeft        bool                          // the client has left before the response
 	isRecordRead   bool                          // transfer has the kind history.Record
 	namesImage     bool                          // transfer has an image
-	compressible   *chunk.Object                 // see allowCompression
 	audited        *notifications.AuditedRequest // nil: the request is not audited, or not authenticated yet
 
 	uploadBody    *clientconn.Reader  // request body of an upload
@@ -77,6 +75,9 @@ func (r *request) pathParam(name string) (string, error) {
 
 // header returns a copy of a request header.
 func (r *request) header(name string) string { return string(r.http.Request.Header.Peek(name)) }
+
+// hasHeader reports whether the request has a header, even an empty one.
+func (r *request) hasHeader(name string) bool { return r.http.Request.Header.Peek(name) != nil }
 
 // headerValues returns all values of a header. An empty header has an empty value.
 func (r *request) headerValues(name string) (values []string) {
@@ -151,6 +152,9 @@ func (r *request) loadImage(rule string) (image.Image, error) {
 	}
 	return m, r.authorize(rule, m)
 }
+
+// loadForDownload returns the image of the path if the caller may download its data, on both kinds of node.
+func (r *request) loadForDownload() (image.Image, error) { return r.server.images.load(r) }
 
 // loadVisibleImage returns the image of the path if the caller's project can see it. The caller must check a rule.
 func (r *request) loadVisibleImage() (image.Image, error) {

@@ -2,7 +2,6 @@ package api
 
 import (
 	"slices"
-	"strings"
 
 	"glimpse/proxy/api/view"
 	"glimpse/proxy/images/origin"
@@ -110,37 +109,6 @@ func (r *request) requestedStore() string {
 		return ""
 	}
 	return r.header("X-Image-Meta-Store")
-}
-
-// preferredStores returns the stores from which the caller prefers to download.
-func (r *request) preferredStores(m image.Image) ([]string, error) {
-	var list []string
-	for id := range strings.SplitSeq(string(r.http.QueryArgs().Peek("prefer")), ",") {
-		if id = strings.TrimSpace(id); id != "" {
-			list = append(list, id)
-		}
-	}
-	if len(list) == 0 {
-		return nil, nil
-	}
-	if err := image.CheckValues("prefer", len(list)); err != nil {
-		return nil, err
-	}
-	if !r.server.isMultiStore() {
-		return nil, image.Errorf(image.Invalid, "This site has only one store, so prefer is not supported.")
-	}
-	if err := r.authorize("download_from_store", m); err != nil {
-		return nil, err
-	}
-	for _, id := range list {
-		if r.server.cfg.Stores.ByID(id) == nil {
-			if cached, err := r.server.cfg.Caches.CachedImages(r.ctx, m.ID); err == nil && len(cached) > 0 {
-				return nil, nil // as in Glance: the data comes from no store
-			}
-			return nil, image.Errorf(image.Invalid, "Store %s is not configured.", truncate(id))
-		}
-	}
-	return list, nil
 }
 
 // getUsage returns the usage and the limits of the caller's project. As in Glance, only Keystone's limits count.

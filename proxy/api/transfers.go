@@ -101,15 +101,16 @@ func (s *Server) MeasureTransfers(ctx context.Context) {
 	}
 }
 
-// trackDownload lists the response body in Server.Transfers. Only the bytes that the client's machine has acknowledged
+// track lists the response body in Server.Transfers. Only the bytes that the client's machine has acknowledged
 // count, because the send buffer can hold the data of several minutes.
-func (r *request) trackDownload(m image.Image, size int64, isPart bool) *transfer {
+func (d *download) track() *transfer {
+	r, size := d.request, d.part.n
 	conn, out, delivered := r.http.Conn(), r.responseStream.out, r.responseStream.delivered
 	var before uint64 // of earlier responses
 	if info := clientconn.TCPInfo(conn); info != nil {
 		before = info.Bytes_acked
 	}
-	return r.addTransfer(m, &transfer{Partial: isPart, Size: size, out: out, arrived: func() int64 {
+	return r.addTransfer(d.image, &transfer{Partial: size != d.size, Size: size, out: out, arrived: func() int64 {
 		info := clientconn.TCPInfo(conn)
 		if info == nil {
 			return delivered.Load()

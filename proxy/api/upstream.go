@@ -134,12 +134,13 @@ func downloadFromUpstream(r *request) error {
 	if !ok {
 		return forwardRequest(r)
 	}
-	if size, ok := r.wantsFormerFile(f.Image); ok {
+	d := download{request: r, image: f.Image}
+	if size, ok := d.wantsFormerFile(); ok {
 		f = f.WithSize(size)
 	}
 	r.imageName = f.Image.Name
-	r.allowCompression(f.Object())
-	err = r.sendData(f.Image, content{*f.Image.Size, f.ETag, f.OpenOrRefuse})
+	d.image, d.size, d.etag, d.open, d.object = f.Image, *f.Image.Size, f.ETag, f.OpenOrRefuse, new(f.Object())
+	err = d.send()
 	//mutate:replace TestClientGetsFileWithoutCache !errors.Is(err, chunk.ErrUnavailable) => true
 	if err == nil || !errors.Is(err, chunk.ErrUnavailable) || errors.Is(err, chunk.ErrCorrupt) {
 		return err
@@ -231,7 +232,7 @@ func (r *request) forwardDownload(file *upstream.File) error {
 	q := upstream.Request{Method: string(r.http.Method()), Target: target, Header: r.forwardedHeaders(), File: file}
 	q.NeedsLength = !r.http.Request.Header.IsHTTP11()
 	if file != nil {
-		part, _, err := r.requestedRange(content{Size: *file.Image.Size, ETag: file.ETag})
+		part, _, err := r.requestedRange(*file.Image.Size, file.ETag)
 		if err == nil && part.off+part.n == *file.Image.Size {
 			q.From = part.off
 		}
