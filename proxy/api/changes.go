@@ -68,16 +68,17 @@ func (c *change) noteBody(part []byte, limit int) {
 	}
 }
 
-// noteUpstreamRecord reads the record with the caller's token, because nobody can tell the name after a deletion.
+// noteRecord reads the record with the caller's token, because nobody can tell the name after a deletion.
 // After a failure, the change goes on, and its line has no name.
-func (r *request) noteUpstreamRecord() {
+func (f *forwarding) noteRecord() {
+	r := f.request
 	works, _ := r.server.cfg.Upstream.Client.Reachable()
 	if !works || r.change == nil || !image.IsID(r.change.image) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, recordTime)
 	defer cancel()
-	q := upstream.Request{Method: http.MethodGet, Target: "/v2/images/" + r.change.image, Header: r.forwardedHeaders()}
+	q := upstream.Request{Method: http.MethodGet, Target: "/v2/images/" + r.change.image, Header: f.headers()}
 	q.Header.Del("Accept-Encoding")
 	q.Header.Del("Content-Type")
 	if resp, err := r.server.cfg.Upstream.Forwarder.Forward(ctx, q); err == nil {

@@ -40,16 +40,17 @@ func (r *request) isCompressed() bool {
 }
 
 // withDecoder reserves the memory for the decoder of an upload. The buffers for parts limit the decoders of parts.
-func withDecoder(fn handlerFunc) handlerFunc {
+func withDecoder(fn func(*upload) error) handlerFunc {
 	return func(r *request) error {
 		all := r.server.cfg.Uploads
-		if r.decoder = all.Begin(r.uploadID(r.header(uploadKeyHeader)), r.caller.ProjectID); r.decoder == nil {
+		decoder := all.Begin(r.uploadID(r.header(uploadKeyHeader)), r.caller.ProjectID)
+		if decoder == nil {
 			writeError(r.http, fasthttp.StatusTooManyRequests,
 				"This node has no memory for another compressed upload. Send the image without compression.")
 			return nil
 		}
-		defer all.End(r.decoder)
-		return fn(r)
+		defer all.End(decoder)
+		return fn(&upload{request: r, decoder: decoder})
 	}
 }
 

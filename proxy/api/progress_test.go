@@ -38,7 +38,7 @@ func TestUploadContinuesAfterPauses(t *testing.T) {
 				got := make(chan []byte, 1)
 				s.http.NoDefaultDate = true // the task for it never ends
 				s.http.Handler = func(http *fasthttp.RequestCtx) {
-					b := (&request{server: s, http: http}).openUploadBody(http.RequestBodyStream())
+					b := (&request{server: s, http: http}).openUploadBody(http.RequestBodyStream(), nil)
 					defer b.Stop()
 					body, err := io.ReadAll(b)
 					if err != nil {

@@ -115,8 +115,9 @@ const linkAddressHeader = "X-Glimpse-Link-Address"
 var answeredLink = regexp.MustCompile(`(^|"(?:href|temp_url)": ?")https?://[^"]*?` +
 	`(/v2/(?:"|$|images/[^/]+$|tasks/|metadefs/)|` + linkPrefix + `)`)
 
-// replaceUpstreamLinks lets the links in a response of the upstream service lead to this node.
-func (r *request) replaceUpstreamLinks(text []byte) []byte {
+// replaceLinks lets the links in a response of the upstream service lead to this node.
+func (f *forwarding) replaceLinks(text []byte) []byte {
+	r := f.request
 	endpoint := r.publicEndpoint()
 	text = r.server.cfg.Upstream.Client.ReplaceLinks(text, endpoint)
 	if r.server.cfg.PublicEndpoint != "" { // the upstream service may have its own public address

@@ -89,7 +89,8 @@ func TestLinksOfUpstreamServiceLeadToPublicAddress(t *testing.T) {
 		cfg.Upstream, cfg.PublicEndpoint = glance, c.key
 		r := requestFrom("10.0.0.2", cfg, "X-Forwarded-Proto", "https", "X-Forwarded-Prefix", "/image")
 		r.http.Request.SetHost("api")
-		if got := string(r.replaceUpstreamLinks([]byte(c.text))); got != c.want {
+		f := forwarding{request: r}
+		if got := string(f.replaceLinks([]byte(c.text))); got != c.want {
 			t.Errorf("%+v: %s", c, got)
 		}
 	}

@@ -16,7 +16,6 @@ import (
 	"glimpse/proxy/reports/notifications"
 	"glimpse/proxy/sending/clientconn"
 	"glimpse/proxy/sending/clientwatch"
-	"glimpse/proxy/sending/compression"
 	"glimpse/registry/base/meter"
 	"glimpse/registry/image"
 )
@@ -57,10 +56,9 @@ type request struct {
 	namesImage     bool                          // transfer has an image
 	audited        *notifications.AuditedRequest // nil: the request is not audited, or not authenticated yet
 
-	uploadBody    *clientconn.Reader  // request body of an upload
-	decoder       *compression.Upload // see withDecoder
-	bodyRead      bool                // true: the JSON body was read as far as possible
-	bodyMayFollow bool                // true: the client may send a body although the server has refused it
+	uploadBody    *clientconn.Reader // request body of an upload
+	bodyRead      bool               // true: the JSON body was read as far as possible
+	bodyMayFollow bool               // true: the client may send a body although the server has refused it
 }
 
 // pathParam returns a part of the path without escapes.

@@ -152,15 +152,16 @@ func (s *Server) ActiveDownloads() int {
 // storeFunc stores the data of an upload.
 type storeFunc func(context.Context, operations.Upload) (image.Image, error)
 
-// trackUpload returns a function that lists the upload in Server.Transfers while store runs.
-func (r *request) trackUpload(store storeFunc) storeFunc {
-	return func(ctx context.Context, u operations.Upload) (image.Image, error) {
-		b := &countingReader{Reader: u.Body}
-		t := r.addTransfer(u.Image, &transfer{Upload: true, Size: u.Announced, arrived: b.count.Load})
+// track returns a function that lists the upload in Server.Transfers while store runs.
+func (u *upload) track(store storeFunc) storeFunc {
+	r := u.request
+	return func(ctx context.Context, data operations.Upload) (image.Image, error) {
+		b := &countingReader{Reader: data.Body}
+		t := r.addTransfer(data.Image, &transfer{Upload: true, Size: data.Announced, arrived: b.count.Load})
 		defer r.server.transfers.remove(t)
 		defer func() { r.storedBytes = b.count.Load() }()
-		u.Body = b
-		return store(ctx, u)
+		data.Body = b
+		return store(ctx, data)
 	}
 }
 

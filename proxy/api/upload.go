@@ -20,50 +20,61 @@ import (
 	"glimpse/registry/image"
 )
 
-// uploadImage stores the data of an image.
-func uploadImage(r *request) error {
-	return r.receiveImage(r.checkUpload, r.requestedStore(), r.server.cfg.Uploader.Upload)
+// upload is a request that brings the data of an image, or a part of it. It ends with its handler.
+type upload struct {
+	request *request
+	decoder *compression.Upload // see withDecoder; may be nil
+	image   image.Image         // set by checkImageData
+	size    int64               // of the body after decoding, or -1; set by checkImageData
 }
 
-func (r *request) receiveImage(check func() (image.Image, int64, error), target string, store storeFunc) error {
-	var m image.Image
-	var size int64
-	err := r.outlastOutage(func() (err error) { m, size, err = check(); return err })
+// withUpload is for the routes of uploads that reserve no decoder.
+func withUpload(fn func(*upload) error) handlerFunc {
+	return func(r *request) error { return fn(&upload{request: r}) }
+}
+
+// uploadImage stores the data of an image.
+func uploadImage(u *upload) error {
+	return u.receive(u.checkUpload, u.request.requestedStore(), u.request.server.cfg.Uploader.Upload)
+}
+
+func (u *upload) receive(check func() error, target string, store storeFunc) error {
+	r := u.request
+	err := r.outlastOutage(check)
 	if err == nil {
 		err = r.order().check(r.ctx)
 	}
 	if err != nil {
 		return err
 	}
-	return r.respondNoContent(r.receiveBody(m, size, target, r.trackUpload(store)))
+	return r.respondNoContent(u.receiveBody(target, u.track(store)))
 }
 
 // checkUpload makes all checks without the body, and before it if the client waits for "100 Continue".
-func (r *request) checkUpload() (m image.Image, size int64, err error) {
-	return r.checkImageData("upload_image")
-}
+func (u *upload) checkUpload() error { return u.checkImageData("upload_image") }
 
 // checkImageData checks the media type, the size, the permission and the status of the image.
-func (r *request) checkImageData(rule string) (m image.Image, size int64, err error) {
+func (u *upload) checkImageData(rule string) (err error) {
+	r := u.request
 	if r.mediaType() != "application/octet-stream" {
-		return m, 0, image.Errorf(image.Unsupported, "The Content-Type must be application/octet-stream.")
+		return image.Errorf(image.Unsupported, "The Content-Type must be application/octet-stream.")
 	}
-	if size, err = r.declaredSize(); err != nil {
-		return m, 0, err
+	if u.size, err = r.declaredSize(); err != nil {
+		return err
 	}
-	if m, err = r.loadImage(rule); err != nil {
-		return m, 0, err
+	if u.image, err = r.loadImage(rule); err != nil {
+		return err
 	}
-	if m.Status != image.Queued {
-		return m, 0, image.Errorf(image.Conflict, "Image %s is in status '%s': data can be uploaded to a queued image only.", m.ID, m.Status)
+	if m := u.image; m.Status != image.Queued {
+		return image.Errorf(image.Conflict, "Image %s is in status '%s': data can be uploaded to a queued image only.", m.ID, m.Status)
 	}
-	if err := r.checkOwner(m); err != nil {
-		return m, 0, err
+	if err := r.checkOwner(u.image); err != nil {
+		return err
 	}
-	if size > r.server.cfg.Limits.SizeCap {
-		return m, 0, image.Errorf(image.TooLarge, "Image exceeds the size limit of %d bytes.", r.server.cfg.Limits.SizeCap)
+	if u.size > r.server.cfg.Limits.SizeCap {
+		return image.Errorf(image.TooLarge, "Image exceeds the size limit of %d bytes.", r.server.cfg.Limits.SizeCap)
 	}
-	return m, size, nil
+	return nil
 }
 
 const imageSizeHeader = "X-Openstack-Image-Size"
@@ -94,14 +105,18 @@ func (r *request) declaredSize() (int64, error) {
 }
 
 // receiveBody passes the body to store. An error closes the connection, because the client may still be sending.
-func (r *request) receiveBody(m image.Image, size int64, target string, store storeFunc) error {
-	u := operations.Upload{Image: m, Body: strings.NewReader(""), Announced: size, Request: r.uploadRequest(size), Store: target, Token: image.Secret(r.header("X-Auth-Token"))}
-	if stream := r.http.RequestBodyStream(); stream != nil {
-		b := r.openUploadBody(stream)
-		defer b.Stop()
-		u.Body, u.Interrupt, u.HasLeft = b, b.Interrupt, b.HasLeft
+func (u *upload) receiveBody(target string, store storeFunc) error {
+	r := u.request
+	data := operations.Upload{
+		Image: u.image, Body: strings.NewReader(""), Announced: u.size, Request: r.uploadRequest(u.size), Store: target,
+		Token: image.Secret(r.header("X-Auth-Token")),
 	}
-	_, err := store(r.ctx, u)
+	if stream := r.http.RequestBodyStream(); stream != nil {
+		b := r.openUploadBody(stream, u.decoder)
+		defer b.Stop()
+		data.Body, data.Interrupt, data.HasLeft = b, b.Interrupt, b.HasLeft
+	}
+	_, err := store(r.ctx, data)
 	if err != nil {
 		r.http.Response.SetConnectionClose()
 	}
@@ -110,11 +125,11 @@ func (r *request) receiveBody(m image.Image, size int64, target string, store st
 
 // openUploadBody returns the body of the request, and lets the history see its bytes and its waits.
 // A compressed body is decoded first, so that all limits count the bytes of the image.
-func (r *request) openUploadBody(stream io.Reader) *clientconn.Reader {
+func (r *request) openUploadBody(stream io.Reader, decoder *compression.Upload) *clientconn.Reader {
 	size := int64(r.http.Request.Header.ContentLength())
 	if r.isCompressed() {
 		decoded, _ := r.declaredSize() // the handler has checked it
-		stream, size = compression.Decode(stream, decoded, r.decoder), -1
+		stream, size = compression.Decode(stream, decoded, decoder), -1
 	}
 	r.uploadBody = r.server.bodies.NewReader(r.http.Conn(), stream, size, r.caller.ProjectID, r.transfer.Meter())
 	r.transfer.CountWith(&r.uploadBody.Received)
@@ -125,7 +140,7 @@ func (r *request) openUploadBody(stream io.Reader) *clientconn.Reader {
 // before the client sends its body. For all other requests, the client may send the body.
 func (s *Server) handleExpect(http *fasthttp.RequestCtx) int {
 	id, part := parseUploadPath(s.normalizePath(http))
-	check := map[string]func(*request) (image.Image, int64, error){"file": (*request).checkUpload, "stage": (*request).checkStage}[part]
+	check := map[string]func(*upload) error{"file": (*upload).checkUpload, "stage": (*upload).checkStage}[part]
 	if check == nil || !http.IsPut() {
 		return fasthttp.StatusContinue
 	}
@@ -134,7 +149,7 @@ func (s *Server) handleExpect(http *fasthttp.RequestCtx) int {
 	s.serveRequest(http, "PUT /v2/images/{id}/"+part, func(r *request) error {
 		err := r.authenticate()
 		if err == nil {
-			_, _, err = check(r)
+			err = check(&upload{request: r})
 		}
 		if refused = err != nil; refused {
 			r.beginAudit()
@@ -161,14 +176,16 @@ func parseUploadPath(path string) (id, part string) {
 }
 
 // stageImage stores the data of an image for a later import with the method glance-direct.
-func stageImage(r *request) error { return r.receiveImage(r.checkStage, "", r.server.cfg.Import.Stage) }
+func stageImage(u *upload) error {
+	return u.receive(u.checkStage, "", u.request.server.cfg.Import.Stage)
+}
 
 // checkStage makes all checks that don't need the body, like checkUpload.
-func (r *request) checkStage() (m image.Image, size int64, err error) {
-	if !slices.Contains(r.server.documents.importMethods, string(importing.GlanceDirect)) {
-		return m, 0, image.Errorf(image.NotFound, "'glance-direct' method is not available at this site.")
+func (u *upload) checkStage() error {
+	if !slices.Contains(u.request.server.documents.importMethods, string(importing.GlanceDirect)) {
+		return image.Errorf(image.NotFound, "'glance-direct' method is not available at this site.")
 	}
-	return r.checkImageData("modify_image")
+	return u.checkImageData("modify_image")
 }
 
 // Nova, Cinder and other clients repeat an upload after a lost connection or 503, and keystoneauth after 401. They
@@ -210,28 +227,6 @@ func (r *request) repeatsWithRest() bool {
 // uploadRequest identifies the upload of this request. size is the announced size, or -1.
 func (r *request) uploadRequest(size int64) registry.UploadRequest {
 	return registry.UploadRequest{ID: r.header(requestIDHeader), Size: size}
-}
-
-// beginForwardedUpload refuses an upload that may continue an interrupted one. A Glance would accept it.
-// It comes before every wait, so that the order of arrival decides.
-func (r *request) beginForwardedUpload() error {
-	if !r.sendsImage() {
-		return nil
-	}
-	size, err := r.declaredSize()
-	if err != nil {
-		return err
-	}
-	id, _ := r.uploadTarget()
-	return r.server.cfg.Upstream.Forwarder.BeginUpload(r.ctx, id, r.uploadRequest(size))
-}
-
-// awaitUpstream lets an upload wait for the end of an outage of the upstream service.
-func (r *request) awaitUpstream() error {
-	if !r.sendsImage() {
-		return nil
-	}
-	return r.outlastOutage(func() error { return r.server.cfg.Upstream.Client.CheckOutage(r.ctx) })
 }
 
 // outlastOutage calls fn again while Keystone or the database do not answer, if the client is sending an image. It returns the

@@ -286,9 +286,9 @@ func (b *partsBody) awaitPart() error {
 }
 
 // uploadFirstPart begins an upload in parts, and responds when the image is stored.
-func uploadFirstPart(r *request) error {
-	m, length, err := r.checkUpload()
-	if err != nil {
+func uploadFirstPart(u *upload) error {
+	r := u.request
+	if err := u.checkUpload(); err != nil {
 		return err
 	}
 	size, err := strconv.ParseInt(r.header("X-Glimpse-Image-Size"), 10, 64)
@@ -303,24 +303,24 @@ func uploadFirstPart(r *request) error {
 	}
 	b := newPartsBody(r, size)
 	defer b.progress.Stop()
-	if length != b.partLength(0) {
+	if u.size != b.partLength(0) {
 		return image.Errorf(image.Invalid, "Part 0 must have %d bytes.", b.partLength(0))
 	}
-	if err := r.server.partedUploads.add(m.ID, b); err != nil {
+	if err := r.server.partedUploads.add(u.image.ID, b); err != nil {
 		return err
 	}
-	defer r.server.partedUploads.remove(m.ID)
+	defer r.server.partedUploads.remove(u.image.ID)
 	defer b.end(errNoPartedUpload) // before remove: the memory of the parts is free only then
-	err = r.receiveBody(m, length, r.requestedStore(), func(ctx context.Context, u operations.Upload) (image.Image, error) {
-		interrupt := u.Interrupt
-		u.Body, u.Announced = io.MultiReader(u.Body, b), size
-		u.Interrupt = func() {
+	err = u.receiveBody(r.requestedStore(), func(ctx context.Context, data operations.Upload) (image.Image, error) {
+		interrupt := data.Interrupt
+		data.Body, data.Announced = io.MultiReader(data.Body, b), size
+		data.Interrupt = func() {
 			b.end(errNoPartedUpload)
 			if interrupt != nil {
 				interrupt()
 			}
 		}
-		return r.trackUpload(r.server.cfg.Uploader.Upload)(ctx, u)
+		return u.track(r.server.cfg.Uploader.Upload)(ctx, data)
 	})
 	return r.respondNoContent(err)
 }
@@ -357,7 +357,7 @@ func uploadPart(r *request) error {
 	if err != nil || n < 1 || b.partLength(n) == 0 || length != b.partLength(n) || stream == nil {
 		return image.Errorf(image.Invalid, "The image has no such part, or the part has another size.")
 	}
-	body := r.openUploadBody(stream)
+	body := r.openUploadBody(stream, nil)
 	defer body.Stop()
 	b.addSender(n, body)
 	buf, err := b.beginPart(r.ctx, n, body)

@@ -15,6 +15,7 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/sending/clientconn"
+	"glimpse/proxy/sending/compression"
 	"glimpse/proxy/upstream"
 	"glimpse/registry/base/meter"
 	"glimpse/registry/base/pause"
@@ -36,28 +37,7 @@ func (s *Server) newUpstreamHandler() fasthttp.RequestHandler {
 	health, alive := s.publicHandler("/healthcheck", getHealth), s.publicHandler("/livez", getLiveness)
 	download := s.cfg.CORS.handle(s.publicHandler("GET /v2/images/{id}/file", s.limited(cancelOnDisconnect(downloadFromUpstream))))
 	read := s.publicHandler(forwardedRoute, s.limited(cancelOnDisconnect(readFromUpstream)))
-	change := s.publicHandler(forwardedRoute, s.limited(func(r *request) error {
-		refused := r.beginForwardedUpload()
-		// For the log, and for the limits of each project. The upstream service decides whether the caller is valid.
-		var unknown error
-		r.caller, unknown = r.identify()
-		if refused != nil {
-			return refused
-		}
-		if err := r.awaitUpstream(); err != nil {
-			return err
-		}
-		if r.isCompressed() {
-			if unknown != nil { // only known callers get the memory of a decoder
-				return unknown
-			}
-			return withDecoder(forwardChange)(r)
-		}
-		if unknown == nil {
-			r.noteUpstreamRecord()
-		}
-		return forwardChange(r)
-	}))
+	change := s.publicHandler(forwardedRoute, s.limited(changeAtUpstream))
 	own := router.New()
 	own.RedirectTrailingSlash, own.RedirectFixedPath, own.HandleMethodNotAllowed, own.HandleOPTIONS = false, false, false, false
 	own.NotFound = func(http *fasthttp.RequestCtx) {
@@ -149,7 +129,7 @@ func downloadFromUpstream(r *request) error {
 	r.server.cfg.Log.Info("a download is forwarded without the cache", "image", id, "error", err)
 	r.http.Response.Reset()
 	r.http.Response.Header.Set(requestIDHeader, r.id)
-	return r.forwardDownload(&f)
+	return (&forwarding{request: r, file: &f}).send()
 }
 
 // readFromUpstream forwards a request that changes nothing. Clients that boot from the same image share responses.
@@ -173,14 +153,40 @@ func readFromUpstream(r *request) error {
 	if !ok {
 		return forwardRequest(r)
 	}
+	f := forwarding{request: r}
 	r.http.Response.SetStatusCode(resp.Code)
-	r.copyHeaders(resp.Header)
+	f.copyHeaders(resp.Header)
 	body := resp.Body
 	if listsVersions {
-		body = r.replaceUpstreamLinks(body)
+		body = f.replaceLinks(body)
 	}
 	r.http.Response.SetBodyRaw(body)
 	return nil
+}
+
+// changeAtUpstream forwards a request that may change something.
+func changeAtUpstream(r *request) error {
+	f := &forwarding{request: r}
+	refused := f.beginUpload()
+	// For the log, and for the limits of each project. The upstream service decides whether the caller is valid.
+	var unknown error
+	r.caller, unknown = r.identify()
+	if refused != nil {
+		return refused
+	}
+	if err := f.awaitUpstream(); err != nil {
+		return err
+	}
+	if r.isCompressed() {
+		if unknown != nil { // only known callers get the memory of a decoder
+			return unknown
+		}
+		return withDecoder(func(u *upload) error { f.decoder = u.decoder; return f.sendChange() })(r)
+	}
+	if unknown == nil {
+		f.noteRecord()
+	}
+	return f.sendChange()
 }
 
 // headers returns a copy of the request's headers, without the headers of the connection. It also omits names with an underscore:
@@ -197,20 +203,51 @@ func (r *request) headers() http.Header {
 	return h
 }
 
-func (r *request) forwardedHeaders() http.Header {
-	h := r.headers()
-	if remote, ok := remoteAddr(r.http); ok {
+// forwarding is a request that the upstream service answers. It ends with its handler.
+type forwarding struct {
+	request *request
+	file    *upstream.File      // if the response has all of this file, its end needs the correct hash; may be nil
+	decoder *compression.Upload // of a compressed upload; may be nil
+}
+
+func forwardRequest(r *request) error { return (&forwarding{request: r}).send() }
+
+// beginUpload refuses an upload that may continue an interrupted one. A Glance would accept it.
+// It comes before every wait, so that the order of arrival decides.
+func (f *forwarding) beginUpload() error {
+	r := f.request
+	if !r.sendsImage() {
+		return nil
+	}
+	size, err := r.declaredSize()
+	if err != nil {
+		return err
+	}
+	id, _ := r.uploadTarget()
+	return r.server.cfg.Upstream.Forwarder.BeginUpload(r.ctx, id, r.uploadRequest(size))
+}
+
+// awaitUpstream lets an upload wait for the end of an outage of the upstream service.
+func (f *forwarding) awaitUpstream() error {
+	r := f.request
+	if !r.sendsImage() {
+		return nil
+	}
+	return r.outlastOutage(func() error { return r.server.cfg.Upstream.Client.CheckOutage(r.ctx) })
+}
+
+func (f *forwarding) headers() http.Header {
+	h := f.request.headers()
+	if remote, ok := remoteAddr(f.request.http); ok {
 		h.Add("X-Forwarded-For", remote.String())
 	}
 	return h
 }
 
-// forwardRequest sends the request to the upstream service, and its response to the client.
-func forwardRequest(r *request) error { return r.forwardDownload(nil) }
-
-// forwardChange is forwardRequest. The change continues without its client, because this node must learn the result.
+// sendChange is send. The change continues without its client, because this node must learn the result.
 // Only a node that stops does not wait for a silent upstream service then.
-func forwardChange(r *request) error {
+func (f *forwarding) sendChange() error {
+	r := f.request
 	ctx, cancel := context.WithCancelCause(r.ctx)
 	defer cancel(nil)
 	r.ctx = ctx
@@ -222,16 +259,16 @@ func forwardChange(r *request) error {
 			}
 		}
 	}).Stop()
-	return forwardRequest(r)
+	return f.send()
 }
 
-// forwardDownload is forwardRequest. If file is not nil and the response has all of it, the end follows only if the hash
-// is correct.
-func (r *request) forwardDownload(file *upstream.File) error {
+// send sends the request to the upstream service, and its response to the client.
+func (f *forwarding) send() error {
+	r := f.request
 	target, _ := r.http.UserValue(targetKey).(string)
-	q := upstream.Request{Method: string(r.http.Method()), Target: target, Header: r.forwardedHeaders(), File: file}
+	q := upstream.Request{Method: string(r.http.Method()), Target: target, Header: f.headers(), File: f.file}
 	q.NeedsLength = !r.http.Request.Header.IsHTTP11()
-	if file != nil {
+	if file := f.file; file != nil {
 		part, _, err := r.requestedRange(*file.Image.Size, file.ETag)
 		if err == nil && part.off+part.n == *file.Image.Size {
 			q.From = part.off
@@ -242,7 +279,7 @@ func (r *request) forwardDownload(file *upstream.File) error {
 		cause = meter.Database
 	}
 	wait := meter.Begin(r.ctx, cause)
-	body := r.newForwardedBody(wait)
+	body := f.newBody(wait)
 	if body != nil {
 		defer body.reader.Stop()
 		q.Body, q.Size = body, max(-1, int64(r.http.Request.Header.ContentLength()))
@@ -250,7 +287,7 @@ func (r *request) forwardDownload(file *upstream.File) error {
 	if body != nil && r.isCompressed() { // the upstream service gets an ordinary upload
 		id, part := r.uploadTarget()
 		q.Target = "/v2/images/" + id + "/" + part
-		q.Size, _ = r.declaredSize() // beginForwardedUpload has checked it
+		q.Size, _ = r.declaredSize() // beginUpload has checked it
 		q.Header.Del("Content-Encoding")
 	}
 	// The body of the response is sent after the handler has returned.
@@ -262,7 +299,7 @@ func (r *request) forwardDownload(file *upstream.File) error {
 		if resp.StatusCode < http.StatusMultipleChoices {
 			resp.Body = r.transfer.Meter().Reader(resp.Body, cause)
 		}
-		err = r.respondUpstream(ctx, resp, body != nil, detach, cancel)
+		err = f.respond(ctx, resp, body != nil, detach, cancel)
 	} else {
 		cancel()
 	}
@@ -286,13 +323,15 @@ type forwardedBody struct {
 	err  error // of the client
 }
 
-// newForwardedBody returns nil for a request without a body.
-func (r *request) newForwardedBody(wait meter.Wait) *forwardedBody {
+// newBody returns nil for a request without a body.
+func (f *forwarding) newBody(wait meter.Wait) *forwardedBody {
+	r := f.request
 	stream := r.http.RequestBodyStream()
 	if n := r.http.Request.Header.ContentLength(); stream == nil || n == 0 || n < -1 {
 		return nil
 	}
-	return &forwardedBody{reader: r.openUploadBody(stream), wait: wait, change: r.change, closed: make(chan struct{})}
+	reader := r.openUploadBody(stream, f.decoder)
+	return &forwardedBody{reader: reader, wait: wait, change: r.change, closed: make(chan struct{})}
 }
 
 func (b *forwardedBody) Read(p []byte) (int, error) {

@@ -22,15 +22,16 @@ const (
 	maxShortResponse = 8 << 20
 )
 
-// respondUpstream sends a response of the upstream service. short: the whole response is read before the return.
-func (r *request) respondUpstream(ctx context.Context, resp *http.Response, short bool, detach func() bool, cancel context.CancelFunc) error {
+// respond sends a response of the upstream service. short: the whole response is read before the return.
+func (f *forwarding) respond(ctx context.Context, resp *http.Response, short bool, detach func() bool, cancel context.CancelFunc) error {
+	r := f.request
 	out, path := &r.http.Response, string(r.http.Path())
 	listsVersions := !strings.HasPrefix(path, "/v2/") || path == "/v2/"
 	// A Glance under uWSGI sends no Content-Length. Its links must be replaced too, and clients of HTTP/1.0 need a length.
 	short = short || resp.ContentLength < 0 && (!r.http.Request.Header.IsHTTP11() || listsVersions && hasJSON(resp))
 	switch {
 	case r.http.IsHead():
-		r.copyHead(resp)
+		f.copyHead(resp)
 		out.SkipBody = true
 		if resp.ContentLength >= 0 {
 			out.Header.SetContentLength(int(resp.ContentLength))
@@ -39,9 +40,9 @@ func (r *request) respondUpstream(ctx context.Context, resp *http.Response, shor
 		// A change does not end when its client disconnects.
 		//mutate:delete TestStalledResponseEnds
 		defer time.AfterFunc(r.server.cfg.StallTimeout, cancel).Stop()
-		b, err := r.readShortResponse(resp)
+		b, err := f.readShortResponse(resp)
 		if err == nil {
-			if err = r.pacerFor(r.ctx, resp).AllowAll(int64(b.size)); err != nil {
+			if err = f.pacerFor(r.ctx, resp).AllowAll(int64(b.size)); err != nil {
 				b.Close()
 			}
 		}
@@ -50,18 +51,18 @@ func (r *request) respondUpstream(ctx context.Context, resp *http.Response, shor
 			cancel()
 			return err
 		}
-		r.copyHead(resp)
+		f.copyHead(resp)
 		switch {
 		case len(b.segments) > 1:
 			out.SetBodyStream(b, b.size)
 		case len(b.segments) == 1 && (listsVersions || strings.HasSuffix(path, "/tempurl")):
-			out.SetBodyRaw(r.replaceUpstreamLinks(b.segments[0]))
+			out.SetBodyRaw(f.replaceLinks(b.segments[0]))
 		case len(b.segments) == 1:
 			out.SetBodyRaw(b.segments[0])
 		}
 	case detach():
-		r.copyHead(resp)
-		r.respondStream(upstreamBody{resp.Body, resp.ContentLength < 0}, resp.ContentLength, r.pacerFor(ctx, resp), cancel)
+		f.copyHead(resp)
+		r.respondStream(upstreamBody{resp.Body, resp.ContentLength < 0}, resp.ContentLength, f.pacerFor(ctx, resp), cancel)
 		return nil
 	}
 	resp.Body.Close()
@@ -70,22 +71,23 @@ func (r *request) respondUpstream(ctx context.Context, resp *http.Response, shor
 }
 
 // pacerFor returns nil unless a response of the upstream service has image data.
-func (r *request) pacerFor(ctx context.Context, resp *http.Response) *clientconn.Pacer {
+func (f *forwarding) pacerFor(ctx context.Context, resp *http.Response) *clientconn.Pacer {
 	mediaType := resp.Header.Get("Content-Type")
 	if !strings.HasPrefix(mediaType, "application/octet-stream") && mediaType != blocksMediaType {
 		return nil
 	}
-	return clientconn.NewPacer(ctx, r.server.cfg.SendRate)
+	return clientconn.NewPacer(ctx, f.request.server.cfg.SendRate)
 }
 
 // copyHead takes the status and the headers from a response of the upstream service. An error of this node must not
 // have these headers: with their Content-Encoding, the client could not read the error.
-func (r *request) copyHead(resp *http.Response) {
+func (f *forwarding) copyHead(resp *http.Response) {
+	r := f.request
 	r.http.Response.SetStatusCode(r.statusForUpload(resp.StatusCode, nil))
 	upstream.RemoveHopHeaders(resp.Header)
-	r.copyHeaders(resp.Header)
+	f.copyHeaders(resp.Header)
 	if to := resp.Header.Get("Location"); to != "" {
-		r.setLocation(string(r.replaceUpstreamLinks([]byte(to))))
+		r.setLocation(string(f.replaceLinks([]byte(to))))
 	}
 	if resp.Header.Get(linkAddressHeader) != "" && r.server.cfg.PublicEndpoint != "" {
 		r.http.Response.Header.Set(linkAddressHeader, "configured")
@@ -93,21 +95,21 @@ func (r *request) copyHead(resp *http.Response) {
 }
 
 // copyHeaders adds the headers of the upstream service to the response.
-func (r *request) copyHeaders(h http.Header) {
+func (f *forwarding) copyHeaders(h http.Header) {
 	for name, values := range h {
 		if name == "Content-Length" {
 			continue
 		}
-		r.http.Response.Header.Del(name)
+		f.request.http.Response.Header.Del(name)
 		for _, v := range values {
-			r.http.Response.Header.Add(name, v)
+			f.request.http.Response.Header.Add(name, v)
 		}
 	}
 }
 
 // readShortResponse reads the body of a response into memory.
-func (r *request) readShortResponse(resp *http.Response) (*jsonBuffer, error) {
-	b := r.newJSONBuffer()
+func (f *forwarding) readShortResponse(resp *http.Response) (*jsonBuffer, error) {
+	b := f.request.newJSONBuffer()
 	_, err := bounded.Copy(b, resp.Body, maxShortResponse)
 	if errors.Is(err, bounded.ErrTooLarge) {
 		err = fmt.Errorf("the response is larger than %d bytes", maxShortResponse)
