@@ -94,34 +94,25 @@ func parsePosition(s string, n int, adds bool) (int, bool) {
 	return i, err == nil && i >= 0 && s[0] != '+' && (adds || i < n)
 }
 
-// hasLocationChanges reports whether a patch changes locations.
-func hasLocationChanges(changes []jsonpatch.Operation) bool {
-	return slices.ContainsFunc(changes, func(op jsonpatch.Operation) bool { return op.Path[0] == "locations" })
-}
-
-// imagePatch is a patch request and the state of its execution.
-type imagePatch struct {
-	operations   []jsonpatch.Operation
-	inputs       map[int][]locationInput           // parsed locations, by the index of their operation
-	newPlaces    []operations.NewLocation          // locations that the dry run adds
-	foundPlaces  map[string]operations.NewLocation // result of Locations.DetermineSize by URL; nil during the dry run
-	hasNewHashes bool                              // true: the patch adds hashes to the record
+// changesLocations reports whether the patch changes locations.
+func (p *patch) changesLocations() bool {
+	return slices.ContainsFunc(p.operations, func(op jsonpatch.Operation) bool { return op.Path[0] == "locations" })
 }
 
 // statNewLocations first applies the patch to a copy of the image: an invalid patch causes no requests to other
 // servers. It then reads the size of the data at each new location.
-func (r *request) statNewLocations(m image.Image, patch *imagePatch) error {
+func (p *patch) statNewLocations(m image.Image) error {
 	dryRun := m.Clone()
-	if err := r.applyPatch(&dryRun, patch); err != nil {
+	if err := p.apply(&dryRun); err != nil {
 		return err
 	}
-	patch.foundPlaces = map[string]operations.NewLocation{}
-	for _, p := range patch.newPlaces {
-		found, err := r.server.cfg.Locations.DetermineSize(r.ctx, p, m, r.mayUseAnyLocation(m))
+	p.foundPlaces = map[string]operations.NewLocation{}
+	for _, place := range p.newPlaces {
+		found, err := p.request.server.cfg.Locations.DetermineSize(p.request.ctx, place, m, p.request.mayUseAnyLocation(m))
 		if err != nil {
 			return err
 		}
-		patch.foundPlaces[p.URL.Reveal()] = found
+		p.foundPlaces[place.URL.Reveal()] = found
 	}
 	return nil
 }
@@ -133,36 +124,36 @@ func (r *request) mayUseAnyLocation(m image.Image) bool {
 }
 
 // applyLocationOperation applies one operation to the image's locations.
-func (r *request) applyLocationOperation(m *image.Image, op jsonpatch.Operation, patch *imagePatch, index int) error {
+func (p *patch) applyLocationOperation(m *image.Image, op jsonpatch.Operation, index int) error {
 	rule := "set_image_location"
 	if op.Kind == jsonpatch.Remove {
 		rule = "delete_image_location"
 	}
-	all := patch.inputs[index]
+	all := p.inputs[index]
 	if op.Kind == jsonpatch.Replace && len(all) == 0 {
 		return image.Errorf(image.Forbidden, "Cannot set locations to empty list.")
 	}
-	if err := r.authorize(rule, *m); err != nil {
+	if err := p.request.authorize(rule, *m); err != nil {
 		return err
 	}
-	if !r.server.cfg.ShowMultipleLocations {
+	if !p.request.server.cfg.ShowMultipleLocations {
 		return image.Errorf(image.Forbidden, "It's not allowed to change locations if locations are invisible.")
 	}
 	if m.Status != image.Active && (m.Status != image.Queued || op.Kind == jsonpatch.Remove) {
 		return image.Errorf(image.Conflict, "It's not allowed to change locations if image status is %s.", m.Status)
 	}
 	if op.Kind == jsonpatch.Remove {
-		return r.removeLocation(m, op.Path[1])
+		return p.removeLocation(m, op.Path[1])
 	}
-	hashes, err := mergeExpectedHashes(*m, all, r.server.cfg.HashAlgo)
+	hashes, err := mergeExpectedHashes(*m, all, p.request.server.cfg.HashAlgo)
 	if err != nil {
 		return err
 	}
-	patch.hasNewHashes = patch.hasNewHashes || hashes != nil
+	p.hasNewHashes = p.hasNewHashes || hashes != nil
 	if op.Kind == jsonpatch.Replace {
-		err = r.replaceLocations(m, all, patch)
+		err = p.replaceLocations(m, all)
 	} else {
-		err = r.addLocation(m, op.Path[1], all[0], patch)
+		err = p.addLocation(m, op.Path[1], all[0])
 	}
 	if err != nil || m.Status != image.Queued {
 		return err
@@ -171,8 +162,8 @@ func (r *request) applyLocationOperation(m *image.Image, op jsonpatch.Operation,
 	return m.SetStatus(image.Active)
 }
 
-func (r *request) removeLocation(m *image.Image, at string) error {
-	all := r.server.cfg.Stores.ByWeight(*m) // as callers see them
+func (p *patch) removeLocation(m *image.Image, at string) error {
+	all := p.request.server.cfg.Stores.ByWeight(*m) // as callers see them
 	if len(all) == 1 {
 		return image.Errorf(image.Forbidden, "Cannot remove last location in the image.")
 	}
@@ -185,14 +176,14 @@ func (r *request) removeLocation(m *image.Image, at string) error {
 }
 
 // replaceLocations sets the locations of an image without any. Else only their metadata may change, except the store.
-func (r *request) replaceLocations(m *image.Image, all []locationInput, patch *imagePatch) error {
-	old := r.server.cfg.Stores.ByWeight(*m)
+func (p *patch) replaceLocations(m *image.Image, all []locationInput) error {
+	old := p.request.server.cfg.Stores.ByWeight(*m)
 	if len(old) == 0 {
-		if err := checkQuota("locations", len(all), r.server.cfg.Limits.Locations); err != nil {
+		if err := checkQuota("locations", len(all), p.request.server.cfg.Limits.Locations); err != nil {
 			return err
 		}
 		for _, input := range all {
-			if err := r.appendLocation(m, input, patch); err != nil {
+			if err := p.appendLocation(m, input); err != nil {
 				return err
 			}
 		}
@@ -218,45 +209,45 @@ func (r *request) replaceLocations(m *image.Image, all []locationInput, patch *i
 	return nil
 }
 
-func (r *request) addLocation(m *image.Image, at string, input locationInput, patch *imagePatch) error {
-	n := len(r.server.cfg.Stores.ByWeight(*m))
+func (p *patch) addLocation(m *image.Image, at string, input locationInput) error {
+	n := len(p.request.server.cfg.Stores.ByWeight(*m))
 	if _, ok := parsePosition(at, n, true); !ok {
 		return image.Errorf(image.Invalid, "Invalid position for adding a location.")
 	}
-	if err := checkQuota("locations", n+1, r.server.cfg.Limits.Locations); err != nil {
+	if err := checkQuota("locations", n+1, p.request.server.cfg.Limits.Locations); err != nil {
 		return err
 	}
-	return r.appendLocation(m, input, patch)
+	return p.appendLocation(m, input)
 }
 
 // appendLocation adds a location to the image. During the dry run the size of its data is
 // not known yet. All copies of an image must have the same size.
-func (r *request) appendLocation(m *image.Image, input locationInput, patch *imagePatch) error {
-	p, err := r.server.cfg.Locations.Locate(input.url, input.metadata)
+func (p *patch) appendLocation(m *image.Image, input locationInput) error {
+	place, err := p.request.server.cfg.Locations.Locate(input.url, input.metadata)
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(m.Locations, p.MayShareObject) {
+	if slices.ContainsFunc(m.Locations, place.MayShareObject) {
 		return image.Errorf(image.Invalid, "The location already exists")
 	}
-	if patch.foundPlaces == nil {
-		patch.newPlaces = append(patch.newPlaces, p)
+	if p.foundPlaces == nil {
+		p.newPlaces = append(p.newPlaces, place)
 	} else {
-		found, ok := patch.foundPlaces[input.url]
+		found, ok := p.foundPlaces[input.url]
 		if !ok {
 			return image.Errorf(image.Conflict, "Another request has changed the image. Try again.")
 		}
-		if store, ok := found.Metadata[image.StoreKey]; ok && p.Direct { // only the cluster may know its fsid
-			p.Metadata[image.StoreKey] = store
+		if store, ok := found.Metadata[image.StoreKey]; ok && place.Direct { // only the cluster may know its fsid
+			place.Metadata[image.StoreKey] = store
 		}
-		p.Size = found.Size
+		place.Size = found.Size
 		switch {
 		case m.Size == nil || *m.Size == 0:
-			m.Size = &p.Size
-		case *m.Size != p.Size:
+			m.Size = &place.Size
+		case *m.Size != place.Size:
 			return image.Errorf(image.Invalid, "Invalid location")
 		}
 	}
-	m.Locations = append(m.Locations, p.Location)
+	m.Locations = append(m.Locations, place.Location)
 	return nil
 }

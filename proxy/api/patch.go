@@ -7,78 +7,88 @@ import (
 
 	"glimpse/proxy/access/policy"
 	"glimpse/proxy/api/jsonpatch"
+	"glimpse/proxy/images/operations"
 	"glimpse/registry/image"
 
 	"github.com/valyala/fasthttp"
 )
 
+// patch is a request that changes the record of an image, with the state of its execution.
+type patch struct {
+	request      *request
+	operations   []jsonpatch.Operation
+	inputs       map[int][]locationInput           // parsed locations, by the index of their operation
+	newPlaces    []operations.NewLocation          // locations that the dry run adds
+	foundPlaces  map[string]operations.NewLocation // result of Locations.DetermineSize by URL; nil during the dry run
+	hasNewHashes bool                              // true: the patch adds hashes to the record
+}
+
 // patchImage changes the attributes and locations of an image.
 func patchImage(r *request) error {
-	patch, err := r.readPatch()
-	if err != nil {
+	p := &patch{request: r, inputs: map[int][]locationInput{}}
+	if err := p.read(); err != nil {
 		return err
 	}
 	m, err := r.loadVisibleImage()
 	if err != nil {
 		return err
 	}
-	if len(patch.operations) == 0 {
+	if len(p.operations) == 0 {
 		if err := r.authorize("get_image", m); err != nil {
 			return err
 		}
 		return r.respondJSON(fasthttp.StatusOK, r.renderImage(m))
 	}
 	before := m.Visibility
-	apply := func(m *image.Image) error { return r.applyPatch(m, patch) }
-	if hasLocationChanges(patch.operations) {
-		if err := r.statNewLocations(m, patch); err != nil {
+	if p.changesLocations() {
+		if err := p.statNewLocations(m); err != nil {
 			return err
 		}
-		m, err = r.server.cfg.Locations.UpdateLocations(r.ctx, m.ID, slices.Collect(maps.Values(patch.foundPlaces)), patch.hasNewHashes, apply)
+		places := slices.Collect(maps.Values(p.foundPlaces))
+		m, err = r.server.cfg.Locations.UpdateLocations(r.ctx, m.ID, places, p.hasNewHashes, p.apply)
 	} else {
-		m, err = r.server.cfg.Images.Update(r.ctx, m.ID, apply)
+		m, err = r.server.cfg.Images.Update(r.ctx, m.ID, p.apply)
 	}
 	if err != nil {
 		return err
 	}
-	if m.Visibility != before || hasLocationChanges(patch.operations) {
+	if m.Visibility != before || p.changesLocations() {
 		r.server.cfg.Locations.Share(r.ctx, m)
 	}
 	return r.respondJSON(fasthttp.StatusOK, r.renderImage(m))
 }
 
-func (r *request) readPatch() (*imagePatch, error) {
-	media := r.mediaType()
+func (p *patch) read() error {
+	media := p.request.mediaType()
 	if media != jsonpatch.MediaTypeV21 && media != jsonpatch.MediaTypeV20 {
-		r.http.Response.Header.Set("Accept-Patch", jsonpatch.MediaTypeV20+", "+jsonpatch.MediaTypeV21)
-		return nil, image.Errorf(image.Unsupported, "The Content-Type must be %s or %s.", jsonpatch.MediaTypeV21, jsonpatch.MediaTypeV20)
+		p.request.http.Response.Header.Set("Accept-Patch", jsonpatch.MediaTypeV20+", "+jsonpatch.MediaTypeV21)
+		return image.Errorf(image.Unsupported, "The Content-Type must be %s or %s.", jsonpatch.MediaTypeV21, jsonpatch.MediaTypeV20)
 	}
-	document, err := r.readJSON()
+	document, err := p.request.readJSON()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	changes, err := jsonpatch.Parse(media, document)
-	if err != nil {
-		return nil, image.Errorf(image.Invalid, "%s", err.Error())
+	if p.operations, err = jsonpatch.Parse(media, document); err != nil {
+		return image.Errorf(image.Invalid, "%s", err.Error())
 	}
-	patch := &imagePatch{operations: changes, inputs: map[int][]locationInput{}}
-	for i, op := range changes {
+	for i, op := range p.operations {
 		if op.Path[0] == "locations" && op.Kind != jsonpatch.Remove {
-			if patch.inputs[i], err = parseLocations(op); err != nil {
-				return nil, err
+			if p.inputs[i], err = parseLocations(op); err != nil {
+				return err
 			}
 		}
 	}
-	return patch, nil
+	return nil
 }
 
-// applyPatch applies all operations in order and checks the result. As in Glance, each needs the permission to change
+// apply applies all operations in order and checks the result. As in Glance, each needs the permission to change
 // the image as the earlier ones left it. It may run several times for one request.
-func (r *request) applyPatch(m *image.Image, patch *imagePatch) error {
+func (p *patch) apply(m *image.Image) error {
+	r := p.request
 	before := m.Clone()
 	r.change.noteRecord(before)
-	for i, op := range patch.operations {
-		if err := r.applyOperation(m, op, patch, i); err != nil {
+	for i, op := range p.operations {
+		if err := p.applyOperation(m, op, i); err != nil {
 			return err
 		}
 	}
@@ -102,7 +112,8 @@ func (r *request) applyPatch(m *image.Image, patch *imagePatch) error {
 }
 
 // applyOperation applies one operation.
-func (r *request) applyOperation(m *image.Image, op jsonpatch.Operation, patch *imagePatch, index int) error {
+func (p *patch) applyOperation(m *image.Image, op jsonpatch.Operation, index int) error {
+	r := p.request
 	name := op.Path[0]
 	if name == "stores" { // clients take it for a custom property and send it back. In Glance, that moves no data
 		if _, err := asString(name, op.Value); err != nil && op.Kind != jsonpatch.Remove {
@@ -117,7 +128,7 @@ func (r *request) applyOperation(m *image.Image, op jsonpatch.Operation, patch *
 	case "id":
 		return image.Errorf(image.Forbidden, "Attribute 'id' is read-only.")
 	case "locations":
-		return r.applyLocationOperation(m, op, patch, index)
+		return p.applyLocationOperation(m, op, index)
 	}
 	if visibility, ok := op.Value.(string); ok && name == "visibility" {
 		if err := r.authorizeVisibility(image.Visibility(visibility), r.policyTarget(m)); err != nil {
@@ -131,7 +142,7 @@ func (r *request) applyOperation(m *image.Image, op jsonpatch.Operation, patch *
 		if op.Kind == jsonpatch.Add && op.Legacy {
 			return image.Errorf(image.Conflict, "Property %s already present.", name)
 		}
-		return r.changeBaseAttribute(m, op, name)
+		return p.changeBaseAttribute(m, op, name)
 	}
 	_, there := m.Properties[name]
 	there = there && r.mayReadProperty(name)
@@ -161,13 +172,13 @@ func (r *request) applyOperation(m *image.Image, op jsonpatch.Operation, patch *
 	return r.server.setAttribute(m, name, op.Value)
 }
 
-func (r *request) changeBaseAttribute(m *image.Image, op jsonpatch.Operation, name string) error {
+func (p *patch) changeBaseAttribute(m *image.Image, op jsonpatch.Operation, name string) error {
 	if op.Kind == jsonpatch.Remove {
 		return image.Errorf(image.Forbidden, "Property %s may not be removed.", name)
 	}
 	switch name {
 	case "owner":
-		if !r.isAdmin {
+		if !p.request.isAdmin {
 			return image.Errorf(image.Forbidden, "Attribute 'owner' can only be changed by an administrator.")
 		}
 	case "disk_format", "container_format":
@@ -177,7 +188,7 @@ func (r *request) changeBaseAttribute(m *image.Image, op jsonpatch.Operation, na
 			return image.Errorf(image.Forbidden, "Attribute %s can be only replaced for a queued image.", name)
 		}
 	}
-	return r.server.setAttribute(m, name, op.Value)
+	return p.request.server.setAttribute(m, name, op.Value)
 }
 
 // addTag adds a tag. It succeeds if the image has the tag already.
