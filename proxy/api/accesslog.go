@@ -146,7 +146,7 @@ func (r *request) beginAudit() {
 		UserID: r.caller.UserID, UserName: r.caller.UserName, ProjectID: r.caller.ProjectID,
 	}
 	switch {
-	case r.policy == nil:
+	case r.caller.policy == nil:
 		r.audited.IdentityStatus = "Invalid"
 	case !r.caller.Anonymous:
 		r.audited.IdentityStatus = "Confirmed"

@@ -5,52 +5,77 @@ import (
 	"slices"
 	"strconv"
 
+	"glimpse/proxy/access/identity"
 	"glimpse/proxy/access/policy"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
 
+// caller is the sender of a request, with its rights. Its methods decide without the request and without any I/O.
+type caller struct {
+	identity.Identity
+	policy      *policy.Engine // one set of rules for the whole request; nil: the caller is not authenticated
+	credentials policy.Credentials
+	isAdmin     bool
+}
+
+// deriveRights sets credentials and isAdmin. It returns false if the policy refuses the scope of the token.
+func (c *caller) deriveRights() bool {
+	c.credentials = policy.Credentials{
+		UserID: c.UserID, UserDomainID: c.UserDomainID, ProjectID: c.ProjectID, ProjectDomainID: c.ProjectDomainID,
+		DomainID: c.DomainID, SystemScope: c.SystemScope, NotAdminProject: c.NotAdminProject,
+		Roles: c.Roles, ServiceRoles: c.ServiceRoles,
+		ServiceUserID: c.Service.UserID, ServiceUserDomainID: c.Service.UserDomainID,
+		ServiceProjectID: c.Service.ProjectID, ServiceProjectDomainID: c.Service.ProjectDomainID,
+	}
+	if !c.policy.AcceptsScope(&c.credentials) {
+		return false
+	}
+	c.isAdmin = c.Anonymous || c.policy.IsAdmin(c.credentials)
+	return true
+}
+
 // allowsTarget evaluates a policy rule. Without authentication, all actions are allowed.
-func (r *request) allowsTarget(rule string, t policy.Target) bool {
-	return r.caller.Anonymous || r.policy.Allows(rule, r.credentials, t)
+func (c *caller) allowsTarget(rule string, t policy.Target) bool {
+	return c.Anonymous || c.policy.Allows(rule, c.credentials, t)
 }
 
 // allows evaluates a policy rule for an image.
-func (r *request) allows(rule string, m image.Image) bool {
-	return r.allowsTarget(rule, r.policyTarget(&m))
+func (c *caller) allows(rule string, m image.Image) bool {
+	return c.allowsTarget(rule, c.policyTarget(&m))
 }
 
 // checkPolicyOnTarget returns a 403 error unless the rule allows the action.
-func (r *request) checkPolicyOnTarget(rule string, t policy.Target) error {
-	if !r.allowsTarget(rule, t) {
+func (c *caller) checkPolicyOnTarget(rule string, t policy.Target) error {
+	if !c.allowsTarget(rule, t) {
 		return image.Errorf(image.Forbidden, "You are not authorized to complete %s action.", rule)
 	}
 	return nil
 }
 
 // checkPolicy returns a 403 error unless the rule allows the action on the image.
-func (r *request) checkPolicy(rule string, m image.Image) error {
-	return r.checkPolicyOnTarget(rule, r.policyTarget(&m))
+func (c *caller) checkPolicy(rule string, m image.Image) error {
+	return c.checkPolicyOnTarget(rule, c.policyTarget(&m))
 }
 
 // authorize is checkPolicy, but returns a 404 error if the caller may not know that the image exists. As in Glance,
 // the rule of the action alone decides, and get_image only selects the error.
-func (r *request) authorize(rule string, m image.Image) error {
-	err := r.checkPolicy(rule, m)
-	if err != nil && (rule == "get_image" || !r.allows("get_image", m)) {
+func (c *caller) authorize(rule string, m image.Image) error {
+	err := c.checkPolicy(rule, m)
+	if err != nil && (rule == "get_image" || !c.allows("get_image", m)) {
 		return imageNotFound(m.ID)
 	}
-	if err == nil && r.policy.OwnerOnly() && ChangesImage(rule) { // before the image's status is checked
-		return r.checkOwner(m)
+	if err == nil && c.policy.OwnerOnly() && ChangesImage(rule) { // before the image's status is checked
+		return c.checkOwner(m)
 	}
 	return err
 }
 
 // checkOwner returns a 403 error unless the caller may change the record of the image. As in Glance, only admins and the project
 // that owns the image may change it. The policy can't allow more, because old policy files allow changes to everybody.
-func (r *request) checkOwner(m image.Image) error {
+func (c *caller) checkOwner(m image.Image) error {
 	//mutate:true TestOnlyOwnersAndAdminsChangeImages
-	if r.isAdmin || m.OwnedBy(r.caller.ProjectID) {
+	if c.isAdmin || m.OwnedBy(c.ProjectID) {
 		return nil
 	}
 	return image.Errorf(image.Forbidden, "You do not own this image.")
@@ -65,12 +90,12 @@ func ChangesImage(rule string) bool {
 }
 
 // authorizeVisibility checks the policy rules for images that other projects can see.
-func (r *request) authorizeVisibility(v image.Visibility, t policy.Target) error {
+func (c *caller) authorizeVisibility(v image.Visibility, t policy.Target) error {
 	switch v {
 	case image.Public:
-		return r.checkPolicyOnTarget("publicize_image", t)
+		return c.checkPolicyOnTarget("publicize_image", t)
 	case image.Community:
-		return r.checkPolicyOnTarget("communitize_image", t)
+		return c.checkPolicyOnTarget("communitize_image", t)
 	}
 	return nil
 }
@@ -88,10 +113,10 @@ func PolicyTarget(m image.Image, project string, mayRead func(property string) b
 	return imageTarget{&m, project, mayRead}
 }
 
-func (r *request) policyTarget(m *image.Image) policy.Target {
-	t := imageTarget{image: m, project: r.caller.ProjectID}
-	if r.policy.ProtectsProperties() {
-		t.mayReadProp = r.mayReadProperty
+func (c *caller) policyTarget(m *image.Image) policy.Target {
+	t := imageTarget{image: m, project: c.ProjectID}
+	if c.policy.ProtectsProperties() {
+		t.mayReadProp = c.mayReadProperty
 	}
 	return t
 }
@@ -190,34 +215,34 @@ func policyBool(b bool) string {
 }
 
 // mayAccessProperty reports whether the property protections allow an action on a custom property.
-func (r *request) mayAccessProperty(name string, action policy.PropertyAction) bool {
-	return r.caller.Anonymous || servesVerification(name, action) || r.policy.AllowsProperty(name, action, r.credentials)
+func (c *caller) mayAccessProperty(name string, action policy.PropertyAction) bool {
+	return c.Anonymous || servesVerification(name, action) || c.policy.AllowsProperty(name, action, c.credentials)
 }
 
 // mayReadProperty reports whether the caller may read a custom property. Otherwise it does not exist for the caller.
-func (r *request) mayReadProperty(name string) bool {
-	return r.mayAccessProperty(name, policy.ReadProperty)
+func (c *caller) mayReadProperty(name string) bool {
+	return c.mayAccessProperty(name, policy.ReadProperty)
 }
 
 // checkProperty returns a 403 error unless the caller may perform the action on a custom property.
-func (r *request) checkProperty(name string, action policy.PropertyAction) error {
+func (c *caller) checkProperty(name string, action policy.PropertyAction) error {
 	//mutate:true TestProtectedPropertiesByRole
-	if r.mayAccessProperty(name, action) {
+	if c.mayAccessProperty(name, action) {
 		return nil
 	}
 	return image.Errorf(image.Forbidden, "Property '%s' is protected. You are not permitted to %s it.", truncate(name), action)
 }
 
 // withReadableProperties returns the image with the custom properties that the caller may read.
-func (r *request) withReadableProperties(m image.Image) image.Image {
-	if r.policy.ProtectsProperties() {
+func (c *caller) withReadableProperties(m image.Image) image.Image {
+	if c.policy.ProtectsProperties() {
 		m.Properties = maps.Clone(m.Properties)
-		maps.DeleteFunc(m.Properties, func(name, _ string) bool { return !r.mayReadProperty(name) })
+		maps.DeleteFunc(m.Properties, func(name, _ string) bool { return !c.mayReadProperty(name) })
 	}
 	return m
 }
 
 // filtersHiddenProperty reports whether a condition of a list would reveal a property. The list is then empty.
-func (r *request) filtersHiddenProperty(q registry.Query) bool {
-	return slices.ContainsFunc(q.Equals, func(f registry.FieldFilter) bool { return f.Property && !r.mayReadProperty(f.Field) })
+func (c *caller) filtersHiddenProperty(q registry.Query) bool {
+	return slices.ContainsFunc(q.Equals, func(f registry.FieldFilter) bool { return f.Property && !c.mayReadProperty(f.Field) })
 }

@@ -40,7 +40,7 @@ func addCacheRoutes(get func(string, handlerFunc), add func(method, path string,
 
 	legacy := func(method, path string, fn handlerFunc) {
 		add(method, path, withTimeout(func(r *request) error {
-			if err := r.checkPolicyOnTarget("manage_image_cache", nil); err != nil {
+			if err := r.caller.checkPolicyOnTarget("manage_image_cache", nil); err != nil {
 				return err
 			}
 			return fn(r)
@@ -81,7 +81,7 @@ func (r *request) queuedImages() ([]string, error) {
 // listCache reads the queue first. An image leaves the queue after its data is cached, so it
 // is always in one of the lists.
 func listCache(r *request) error {
-	if err := r.checkPolicyOnTarget("cache_list", nil); err != nil {
+	if err := r.caller.checkPolicyOnTarget("cache_list", nil); err != nil {
 		return err
 	}
 	queued, err := r.queuedImages()
@@ -97,7 +97,7 @@ func listCache(r *request) error {
 
 // clearCache removes all images from the caches, from the queue, or from both.
 func clearCache(r *request) error {
-	if err := r.checkPolicyOnTarget("cache_delete", nil); err != nil {
+	if err := r.caller.checkPolicyOnTarget("cache_delete", nil); err != nil {
 		return err
 	}
 	target := strings.ToLower(r.header("X-Image-Cache-Clear-Target"))
@@ -124,7 +124,7 @@ func (r *request) loadCacheImage(rule string) (image.Image, error) {
 	if err != nil {
 		return m, err
 	}
-	return m, r.checkPolicy(rule, m)
+	return m, r.caller.checkPolicy(rule, m)
 }
 
 func queueCacheImage(r *request) error {
@@ -149,7 +149,7 @@ func removeCacheImage(r *request) error {
 		return err
 	}
 	m, err := r.loadCacheImage("cache_delete")
-	if err != nil && image.KindOf(err) == image.NotFound && r.allowsTarget("cache_delete", nil) {
+	if err != nil && image.KindOf(err) == image.NotFound && r.caller.allowsTarget("cache_delete", nil) {
 		queued, qerr := r.queuedImages()
 		if qerr != nil {
 			return qerr
@@ -178,7 +178,7 @@ func removeEverywhere(r *request, id string) error {
 // cleanCache has nothing to do. Glance removes incomplete files here; the nodes of Glimpse
 // remove incomplete and damaged data on their own.
 func cleanCache(r *request) error {
-	if err := r.checkPolicyOnTarget("cache_clean", nil); err != nil {
+	if err := r.caller.checkPolicyOnTarget("cache_clean", nil); err != nil {
 		return err
 	}
 	return r.respondJSON(fasthttp.StatusOK, nil)
@@ -187,7 +187,7 @@ func cleanCache(r *request) error {
 // pruneCache removes the data of deleted images. The caches never exceed their configured
 // size, so nothing else has to be removed.
 func pruneCache(r *request) error {
-	if err := r.checkPolicyOnTarget("cache_prune", nil); err != nil {
+	if err := r.caller.checkPolicyOnTarget("cache_prune", nil); err != nil {
 		return err
 	}
 	objects, bytes, err := r.server.cfg.Caches.PruneCachedImages(r.ctx)
@@ -200,7 +200,7 @@ func pruneCache(r *request) error {
 // listCacheNodes lists the nodes that have a part of a cached image. As in Glance, the rule does not
 // depend on the image, and is checked first.
 func listCacheNodes(r *request) error {
-	if err := r.checkPolicyOnTarget("list_cached_nodes", nil); err != nil {
+	if err := r.caller.checkPolicyOnTarget("list_cached_nodes", nil); err != nil {
 		return err
 	}
 	m, err := r.loadVisibleImage()

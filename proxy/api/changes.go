@@ -105,7 +105,7 @@ func (r *request) recordChange() {
 	if r.header(requestIDHeader) != r.id { // the client knows only the id of the answer, which can be that of a Glance
 		t.RequestID = string(answer.Peek(requestIDHeader))
 	}
-	r.nameCaller(&t)
+	r.caller.nameIn(&t)
 	name, _ := c.before["name"].(string)
 	if own, _ := c.before["name"].(*string); own != nil {
 		name = *own

@@ -43,7 +43,7 @@ func (r *request) isCompressed() bool {
 func withDecoder(fn func(*upload) error) handlerFunc {
 	return func(r *request) error {
 		all := r.server.cfg.Uploads
-		decoder := all.Begin(r.uploadID(r.header(uploadKeyHeader)), r.caller.ProjectID)
+		decoder := all.Begin(r.caller.uploadID(r.header(uploadKeyHeader)), r.caller.ProjectID)
 		if decoder == nil {
 			writeError(r.http, fasthttp.StatusTooManyRequests,
 				"This node has no memory for another compressed upload. Send the image without compression.")
@@ -54,9 +54,9 @@ func withDecoder(fn func(*upload) error) handlerFunc {
 	}
 }
 
-func (r *request) uploadID(key string) compression.UploadID {
-	//mutate:replace TestOnlyTheUploaderSeesProgress r.caller.UserID, r.caller.ProjectID => "", ""
-	return compression.NewUploadID(r.caller.UserID, r.caller.ProjectID, key)
+func (c *caller) uploadID(key string) compression.UploadID {
+	//mutate:replace TestOnlyTheUploaderSeesProgress c.UserID, c.ProjectID => "", ""
+	return compression.NewUploadID(c.UserID, c.ProjectID, key)
 }
 
 // listUploadCodings saves a client the attempt with a service that has no compressed uploads.
@@ -69,7 +69,7 @@ func getUploadProgress(r *request) error {
 	if err != nil {
 		return err
 	}
-	p := r.server.cfg.Uploads.FindProgress(r.ctx, r.uploadID(key), string(r.http.QueryArgs().Peek("node")))
+	p := r.server.cfg.Uploads.FindProgress(r.ctx, r.caller.uploadID(key), string(r.http.QueryArgs().Peek("node")))
 	if p == nil { // no error, because the upload may not have arrived yet
 		return r.respondEmpty(fasthttp.StatusNoContent)
 	}

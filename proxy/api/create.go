@@ -96,19 +96,19 @@ func (r *request) checkNewImage(m image.Image) error {
 	if err := image.Validate(m, r.server.cfg.Limits); err != nil {
 		return err
 	}
-	if !r.isAdmin && (m.Owner == nil || *m.Owner != r.caller.ProjectID) {
+	if !r.caller.isAdmin && (m.Owner == nil || *m.Owner != r.caller.ProjectID) {
 		return image.Errorf(image.Forbidden, "You are not permitted to create images owned by another project.")
 	}
 	owner := policyString(m.Owner)
 	t := policy.Attributes{"project_id": owner, "owner": owner, "visibility": string(m.Visibility)}
-	if err := r.checkPolicyOnTarget("add_image", t); err != nil {
+	if err := r.caller.checkPolicyOnTarget("add_image", t); err != nil {
 		return err
 	}
-	if err := r.authorizeVisibility(m.Visibility, t); err != nil {
+	if err := r.caller.authorizeVisibility(m.Visibility, t); err != nil {
 		return err
 	}
 	for name := range m.Properties {
-		if err := r.checkProperty(name, policy.CreateProperty); err != nil {
+		if err := r.caller.checkProperty(name, policy.CreateProperty); err != nil {
 			return err
 		}
 	}

@@ -56,7 +56,7 @@ func (d *download) authorize() (err error) {
 	//mutate:replace TestImageAccessByVisibilityAndRole "download_image" => "get_image"
 	d.image, err = r.loadImage("download_image")
 	//mutate:false TestDeactivatedImageIsReadableOnlyByAdmins
-	if err == nil && d.image.Status == image.Deactivated && !r.isAdmin {
+	if err == nil && d.image.Status == image.Deactivated && !r.caller.isAdmin {
 		err = errDeactivated
 	}
 	r.noteLocations(d.image)
@@ -109,7 +109,7 @@ func (d *download) preferredStores() ([]string, error) {
 	if !r.server.isMultiStore() {
 		return nil, image.Errorf(image.Invalid, "This site has only one store, so prefer is not supported.")
 	}
-	if err := r.authorize("download_from_store", d.image); err != nil {
+	if err := r.caller.authorize("download_from_store", d.image); err != nil {
 		return nil, err
 	}
 	for _, id := range list {
@@ -209,7 +209,7 @@ func (d *download) openBody() error {
 		r.server.opening.Add(1)
 		defer r.server.opening.Add(-1)
 	}
-	r.transfer.Update(r.nameCaller)
+	r.transfer.Update(r.caller.nameIn)
 	ctx, cancel := context.WithCancel(r.traceCtx)
 	body, err := d.open(ctx, d.part.off, d.part.n)
 	if err != nil {

@@ -26,9 +26,9 @@ const (
 )
 
 // checkHost returns a 403 error unless the caller is a compute host: it has the role admin or service.
-func (r *request) checkHost() error {
+func (c *caller) checkHost() error {
 	//mutate:true TestOnlyHostsHoldImages
-	if r.isAdmin || slices.Contains(r.caller.Roles, "service") {
+	if c.isAdmin || slices.Contains(c.Roles, "service") {
 		return nil
 	}
 	return image.Errorf(image.Forbidden, "Only compute hosts may do this. Use a service user with the role admin or service.")
@@ -38,7 +38,7 @@ func (r *request) checkHost() error {
 // a compute host also gets a held image that is deleted or deactivated, or that its user may no longer download.
 func (r *request) loadForHost() (image.Image, error) {
 	id, _ := r.pathParam("id") // loadForDownload returns the error
-	isHost := r.checkHost() == nil
+	isHost := r.caller.checkHost() == nil
 	if m, ok := r.server.images.withdrawn(id); ok && isHost {
 		//mutate:true cmd/glimpse/node.TestNodeInFrontGivesHiddenImageOnlyToItsHolder
 		if allowed, _ := r.mayUseDeleted(m); allowed {
@@ -77,7 +77,7 @@ func (r *request) loadForHost() (image.Image, error) {
 func (r *request) mayUseDeleted(m image.Image) (bool, error) {
 	visible, errVisible := r.canSeeImage(m)
 	//mutate:replace TestNoRouteRevealsPrivateImageOfAnotherProject visible && => (visible || true) &&
-	if visible && r.allows("download_image", m) {
+	if visible && r.caller.allows("download_image", m) {
 		return true, nil
 	}
 	holds, err := r.server.cfg.Disks.IsHolder(r.ctx, m.ID, r.caller.UserID)
@@ -123,7 +123,7 @@ func holdImage(r *request) error {
 // holdParams returns the image and the host in the path if the caller is a compute host. It also stores the
 // report of this host: the hold may fail for the same reason for which guests wait.
 func (r *request) holdParams() (id, host string, err error) {
-	if err = r.checkHost(); err == nil {
+	if err = r.caller.checkHost(); err == nil {
 		id, err = r.pathParam("id")
 	}
 	if err == nil {
@@ -148,7 +148,7 @@ func endHold(r *request) error {
 		return err
 	}
 	//mutate:false TestUsersEndOnlyTheirHolds
-	if !r.isAdmin { // an admin ends the holds of all users
+	if !r.caller.isAdmin { // an admin ends the holds of all users
 		host = registry.HoldName(host, r.caller.UserID)
 	}
 	return r.respondNoContent(r.server.cfg.Disks.EndHold(r.ctx, id, host))
@@ -176,7 +176,7 @@ func getReadOrder(r *request) error {
 // putReadOrder stores the blocks that a guest has read until it had booted.
 func putReadOrder(r *request) error {
 	//mutate:false TestReadOrderIsShared
-	if err := r.checkHost(); err != nil {
+	if err := r.caller.checkHost(); err != nil {
 		return err
 	}
 	m, err := r.loadForDownload()

@@ -22,7 +22,7 @@ func getImage(r *request) error {
 
 // renderImage returns the JSON form of an image.
 func (r *request) renderImage(m image.Image) map[string]any {
-	m = r.withReadableProperties(r.withVisibleLocations(m))
+	m = r.caller.withReadableProperties(r.withVisibleLocations(m))
 	return view.Image(m, r.viewOptions(m))
 }
 
@@ -43,7 +43,7 @@ func (r *request) viewOptions(m image.Image) view.Options {
 // for admins only, because a location is enough to read the data.
 func (r *request) withVisibleLocations(m image.Image) image.Image {
 	//mutate:false TestLocationsAreHiddenForDeactivatedImages
-	if m.Status == image.Deactivated && !r.isAdmin {
+	if m.Status == image.Deactivated && !r.caller.isAdmin {
 		m.Locations = nil
 		return m
 	}
@@ -56,7 +56,7 @@ func deleteImage(r *request) error {
 	if err != nil {
 		return err
 	}
-	if err := r.checkOwner(m); err != nil {
+	if err := r.caller.checkOwner(m); err != nil {
 		return err
 	}
 	if done, err := r.deleteOnStageHost(m); done || err != nil {
@@ -86,7 +86,7 @@ func (r *request) changeStatus(rule string, to image.Status) error {
 		case m.Status != image.Active && m.Status != image.Deactivated:
 			return image.Errorf(image.Forbidden, "Not allowed to %s image in status '%s'", rule, m.Status)
 		}
-		if err := r.checkOwner(*m); err != nil {
+		if err := r.caller.checkOwner(*m); err != nil {
 			return err
 		}
 		return m.SetStatus(to)

@@ -102,7 +102,7 @@ func (u upstreamImages) load(r *request) (image.Image, error) {
 	late := image.Errorf(image.Unavailable, "The Image service behind this node does not answer.")
 	ctx, cancel := context.WithTimeoutCause(r.ctx, hostPatience, late)
 	defer cancel()
-	f, ok, err := u.downloads.File(ctx, upstream.Download{ImageID: id, Caller: r.caller, Header: r.headers()})
+	f, ok, err := u.downloads.File(ctx, upstream.Download{ImageID: id, Caller: r.caller.Identity, Header: r.headers()})
 	if err == nil && !ok {
 		err = imageNotFound(id)
 	}

@@ -62,9 +62,9 @@ func (r *request) loadImportTarget(method importing.Method) (image.Image, error)
 		return m, err
 	}
 	if method == importing.CopyImage {
-		err = r.authorize("copy_image", m)
-	} else if err = r.authorize("modify_image", m); err == nil {
-		err = r.checkOwner(m)
+		err = r.caller.authorize("copy_image", m)
+	} else if err = r.caller.authorize("modify_image", m); err == nil {
+		err = r.caller.checkOwner(m)
 	}
 	if err != nil {
 		return m, cmp.Or(importing.CheckImage(m, method), err)

@@ -30,8 +30,9 @@ func (s *Server) linkHandler(route string, check func(*request) (links.Grant, er
 		r.http.Response.Header.Set("Cache-Control", "no-store") // a proxy would answer after the end of the link
 		g, err := check(r)
 		if err == nil {
+			r.caller.ProjectID, r.caller.UserID, r.caller.policy = g.Project, g.User, s.cfg.Policy()
 			//mutate:replace TestLinkEndsWithItsImage g.Admin => true
-			r.caller.ProjectID, r.caller.UserID, r.isAdmin, r.policy = g.Project, g.User, g.Admin, s.cfg.Policy()
+			r.caller.isAdmin = g.Admin
 		}
 		r.beginAudit()
 		//mutate:false TestLinksDownloadWithoutToken

@@ -139,17 +139,17 @@ func (r *request) loadForLink(rules ...string) (image.Image, error) {
 		return m, err
 	}
 	for _, rule := range rules {
-		if err := r.authorize(rule, m); err != nil {
+		if err := r.caller.authorize(rule, m); err != nil {
 			return m, err
 		}
 	}
-	both := r.credentials
+	both := r.caller.credentials
 	both.Roles = slices.Clone(both.Roles)
 	for _, role := range both.ServiceRoles {
 		both.Roles = append(both.Roles, strings.ToLower(role))
 	}
 	//mutate:false TestTempURLAnswersInOrderOfGlance
-	if !r.caller.Anonymous && !r.policy.Allows("generate_image_temp_url", both, r.policyTarget(&m)) {
+	if !r.caller.Anonymous && !r.caller.policy.Allows("generate_image_temp_url", both, r.caller.policyTarget(&m)) {
 		return m, image.Errorf(image.Forbidden, "You are not authorized to complete generate_image_temp_url action.")
 	}
 	//mutate:false TestOnlyPermittedCallersGetLinks
@@ -162,13 +162,13 @@ func (r *request) loadForLink(rules ...string) (image.Image, error) {
 // newGrant uses the rights of an admin only if the link needs them. So an admin's link to a public image ends when the
 // owner makes the image private.
 func (r *request) newGrant(m image.Image, lifetime time.Duration) (links.Grant, error) {
-	withoutAdmin := request{server: r.server, ctx: r.ctx, caller: r.caller}
+	withoutAdmin := request{server: r.server, ctx: r.ctx, caller: caller{Identity: r.caller.Identity}}
 	visible, err := withoutAdmin.canSeeImage(m)
 	return links.Grant{
 		//mutate:replace TestLinkIsSignedForItsLifetime Add(lifetime) => Add(2 * lifetime)
 		ImageID: m.ID, Created: m.CreatedAt.Unix(), Expires: time.Now().Add(lifetime).Unix(),
 		//mutate:replace TestLinkEndsWithItsImage !visible => (!visible || true)
-		Project: r.caller.ProjectID, User: r.caller.UserID, Admin: r.isAdmin && !visible,
+		Project: r.caller.ProjectID, User: r.caller.UserID, Admin: r.caller.isAdmin && !visible,
 	}, err
 }
 

@@ -26,7 +26,7 @@ var errTooManyLists = image.Errorf(image.Unavailable, "Too many image lists are 
 // listImages returns one page of images.
 func listImages(r *request) error {
 	project := policy.OrNone(r.caller.ProjectID) // callers without a project share the slots of one: Slots does not limit ""
-	if err := r.checkPolicyOnTarget("get_images", policy.Attributes{"project_id": project}); err != nil {
+	if err := r.caller.checkPolicyOnTarget("get_images", policy.Attributes{"project_id": project}); err != nil {
 		return err
 	}
 	values := image.ParseQuery(string(r.http.URI().QueryString()))
@@ -34,7 +34,7 @@ func listImages(r *request) error {
 	if err != nil {
 		return err
 	}
-	q.Project, q.Admin, q.MaxBytes = r.caller.ProjectID, r.isAdmin, maxPageSize
+	q.Project, q.Admin, q.MaxBytes = r.caller.ProjectID, r.caller.isAdmin, maxPageSize
 	wait, cancel := context.WithTimeout(r.ctx, maxListWait)
 	defer cancel()
 	if !r.server.lists.Wait(wait, project, maxWaitingLists) {
@@ -98,12 +98,12 @@ const maxListQueries = 20
 // the end). Forbidden images don't make it shorter until maxListQueries. The client then continues the search.
 func (r *request) readableImages(q registry.Query) (page []image.Image, marker string, err error) {
 	//mutate:false TestProtectedPropertiesByRole
-	if r.filtersHiddenProperty(q) {
+	if r.caller.filtersHiddenProperty(q) {
 		return nil, "", nil
 	}
 	// Another spelling of a name must not find a protected property.
 	//mutate:delete TestListFindsProtectedPropertiesByExactName
-	q.ExactNames = r.policy.ProtectsProperties()
+	q.ExactNames = r.caller.policy.ProtectsProperties()
 	limit := q.Limit
 	for range maxListQueries {
 		found, err := r.queryImages(q)
@@ -111,7 +111,7 @@ func (r *request) readableImages(q registry.Query) (page []image.Image, marker s
 			return nil, "", err
 		}
 		for i, m := range found {
-			if !r.allowsTarget("get_image", r.policyTarget(&found[i])) {
+			if !r.caller.allowsTarget("get_image", r.caller.policyTarget(&found[i])) {
 				continue
 			}
 			if page = append(page, m); len(page) == limit {

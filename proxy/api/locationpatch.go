@@ -108,7 +108,7 @@ func (p *patch) statNewLocations(m image.Image) error {
 	}
 	p.foundPlaces = map[string]operations.NewLocation{}
 	for _, place := range p.newPlaces {
-		found, err := p.request.server.cfg.Locations.DetermineSize(p.request.ctx, place, m, p.request.mayUseAnyLocation(m))
+		found, err := p.request.server.cfg.Locations.DetermineSize(p.request.ctx, place, m, p.request.caller.mayUseAnyLocation(m))
 		if err != nil {
 			return err
 		}
@@ -119,8 +119,8 @@ func (p *patch) statNewLocations(m image.Image) error {
 
 // mayUseAnyLocation reports whether the caller may add locations in stores that the node
 // reads with its own credentials. Only admins and other OpenStack services may do so.
-func (r *request) mayUseAnyLocation(m image.Image) bool {
-	return r.isAdmin || r.allows("service_api", m)
+func (c *caller) mayUseAnyLocation(m image.Image) bool {
+	return c.isAdmin || c.allows("service_api", m)
 }
 
 // applyLocationOperation applies one operation to the image's locations.
@@ -133,7 +133,7 @@ func (p *patch) applyLocationOperation(m *image.Image, op jsonpatch.Operation, i
 	if op.Kind == jsonpatch.Replace && len(all) == 0 {
 		return image.Errorf(image.Forbidden, "Cannot set locations to empty list.")
 	}
-	if err := p.request.authorize(rule, *m); err != nil {
+	if err := p.request.caller.authorize(rule, *m); err != nil {
 		return err
 	}
 	if !p.request.server.cfg.ShowMultipleLocations {

@@ -36,8 +36,8 @@ func addImageLocation(r *request) error {
 	if err != nil {
 		return err
 	}
-	if !r.isForService(m) {
-		if err := r.checkOwner(m); err != nil {
+	if !r.caller.isForService(m) {
+		if err := r.caller.checkOwner(m); err != nil {
 			return err
 		}
 	}
@@ -90,8 +90,8 @@ func parseNewLocation(body map[string]any) (url string, hashes *expectedHashes, 
 }
 
 // isForService reports whether the caller is an admin or a service, or a user whose request a service sends.
-func (r *request) isForService(m image.Image) bool {
-	return r.mayUseAnyLocation(m) || slices.Contains(r.caller.ServiceRoles, "service")
+func (c *caller) isForService(m image.Image) bool {
+	return c.mayUseAnyLocation(m) || slices.Contains(c.ServiceRoles, "service")
 }
 
 // resolveNewLocation finds the data at a URL. In stores that the node reads with its own credentials,
@@ -104,7 +104,7 @@ func (r *request) resolveNewLocation(m image.Image, url string) (operations.NewL
 	if err != nil {
 		return p, err
 	}
-	trusted := r.isForService(m)
+	trusted := r.caller.isForService(m)
 	if !p.Anonymous && !p.Direct && !trusted {
 		return p, image.Errorf(image.Forbidden, "Only a service may add locations in stores other than http.")
 	}

@@ -17,15 +17,15 @@ func listMembers(r *request) error {
 	if err != nil {
 		return err
 	}
-	if err := r.checkPolicy("get_members", m); err != nil {
+	if err := r.caller.checkPolicy("get_members", m); err != nil {
 		return err
 	}
 	all, err := r.server.cfg.Members.Members(r.ctx, m.ID)
 	if err != nil {
 		return err
 	}
-	mayReadMembers := r.allows("get_member", m)
-	all = slices.DeleteFunc(all, func(x image.Member) bool { return !mayReadMembers || !r.canSeeMember(m, x.MemberID) })
+	mayReadMembers := r.caller.allows("get_member", m)
+	all = slices.DeleteFunc(all, func(x image.Member) bool { return !mayReadMembers || !r.caller.canSeeMember(m, x.MemberID) })
 	return r.respondJSON(fasthttp.StatusOK, view.Members(all))
 }
 
@@ -61,7 +61,7 @@ func addMember(r *request) error {
 	if err != nil {
 		return err
 	}
-	if err := r.checkMemberPolicy("add_member", m, true); err != nil {
+	if err := r.caller.checkMemberPolicy("add_member", m, true); err != nil {
 		return err
 	}
 	member, err := r.server.cfg.Members.AddMember(r.ctx, m.ID, project, r.server.cfg.Limits.Members)
@@ -86,7 +86,7 @@ func setMemberStatus(r *request) error {
 	if err != nil {
 		return err
 	}
-	if err := r.checkMemberPolicy("modify_member", m, false); err != nil {
+	if err := r.caller.checkMemberPolicy("modify_member", m, false); err != nil {
 		return err
 	}
 	status, err := asString("status", value)
@@ -108,7 +108,7 @@ func removeMember(r *request) error {
 	if err != nil {
 		return err
 	}
-	if err := r.checkMemberPolicy("delete_member", m, true); err != nil {
+	if err := r.caller.checkMemberPolicy("delete_member", m, true); err != nil {
 		return err
 	}
 	if err := r.server.cfg.Members.RemoveMember(r.ctx, m.ID, member.MemberID); err != nil {
@@ -127,7 +127,7 @@ func (r *request) loadSharedImage() (image.Image, error) {
 	if m.Visibility != image.Shared {
 		return m, image.Errorf(image.Forbidden, "Only shared images have members.")
 	}
-	return m, r.authorize("get_image", m)
+	return m, r.caller.authorize("get_image", m)
 }
 
 // loadMember returns the member that the path names if the caller may see it.
@@ -135,14 +135,14 @@ func (r *request) loadMember() (m image.Image, member image.Member, err error) {
 	if m, err = r.loadSharedImage(); err != nil {
 		return m, member, err
 	}
-	if err = r.checkPolicy("get_member", m); err != nil {
+	if err = r.caller.checkPolicy("get_member", m); err != nil {
 		return m, member, err
 	}
 	project, err := r.pathParam("member")
 	if err != nil {
 		return m, member, err
 	}
-	if !r.canSeeMember(m, project) {
+	if !r.caller.canSeeMember(m, project) {
 		return m, member, memberNotFound(m, project)
 	}
 	member, err = r.server.cfg.Members.Member(r.ctx, m.ID, project)
@@ -154,17 +154,17 @@ func (r *request) loadMember() (m image.Image, member image.Member, err error) {
 
 // checkMemberPolicy returns a 403 error unless the rule allows the change. Only the owner of the image shares it, and
 // only the other project accepts it, which the default rules before Glance 2023.1 don't contain.
-func (r *request) checkMemberPolicy(rule string, m image.Image, owner bool) error {
-	if err := r.checkPolicy(rule, m); err != nil || !r.policy.OwnerOnly() || r.isAdmin || m.OwnedBy(r.caller.ProjectID) == owner {
+func (c *caller) checkMemberPolicy(rule string, m image.Image, owner bool) error {
+	if err := c.checkPolicy(rule, m); err != nil || !c.policy.OwnerOnly() || c.isAdmin || m.OwnedBy(c.ProjectID) == owner {
 		return err
 	}
 	return image.Errorf(image.Forbidden, "You are not permitted to manage this member of the image.")
 }
 
 // canSeeMember reports whether the caller may know a member: the image's owner, admins and the project itself may.
-func (r *request) canSeeMember(m image.Image, project string) bool {
+func (c *caller) canSeeMember(m image.Image, project string) bool {
 	//mutate:true TestMemberPermissionsByCaller
-	return r.isAdmin || m.OwnedBy(r.caller.ProjectID) || project == r.caller.ProjectID
+	return c.isAdmin || m.OwnedBy(c.ProjectID) || project == c.ProjectID
 }
 
 func memberNotFound(m image.Image, project string) error {

@@ -36,7 +36,7 @@ func listNodes(r *request) error {
 		return errResourceNotFound
 	}
 	//mutate:false TestPolicyDecidesWhoSeesNodes
-	if err := r.checkPolicyOnTarget("list_nodes", nil); err != nil {
+	if err := r.caller.checkPolicyOnTarget("list_nodes", nil); err != nil {
 		return err
 	}
 	self, others := cfg.Nodes()

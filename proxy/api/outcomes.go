@@ -85,9 +85,9 @@ func (r *request) readsRecords() bool {
 	return r.http.IsGet() && (isBelow("/v2/images") || isBelow("/v2/schemas/image"))
 }
 
-func (r *request) nameCaller(t *history.Transfer) {
-	t.Project, t.User = r.caller.ProjectID, r.caller.UserID
-	t.ProjectName, t.UserName = r.caller.ProjectName, r.caller.UserName
+func (c *caller) nameIn(t *history.Transfer) {
+	t.Project, t.User = c.ProjectID, c.UserID
+	t.ProjectName, t.UserName = c.ProjectName, c.UserName
 }
 
 // noteLocations finds out whether a download depends on the server of a user.
@@ -131,7 +131,7 @@ func (r *request) prepareTransferEnd() transferEnd {
 		target, _ = url.Parse(string(r.http.Response.Header.Peek("Location")))
 	}
 	r.transfer.Update(func(t *history.Transfer) {
-		r.nameCaller(t)
+		r.caller.nameIn(t)
 		t.Status, t.ImageName = code, nameOrEmpty(r.imageName)
 		if target != nil {
 			t.Kind, t.Target = history.Redirect, target.Host

@@ -34,7 +34,7 @@ func patchImage(r *request) error {
 		return err
 	}
 	if len(p.operations) == 0 {
-		if err := r.authorize("get_image", m); err != nil {
+		if err := r.caller.authorize("get_image", m); err != nil {
 			return err
 		}
 		return r.respondJSON(fasthttp.StatusOK, r.renderImage(m))
@@ -108,7 +108,7 @@ func (p *patch) apply(m *image.Image) error {
 			return err
 		}
 	}
-	return r.checkOwner(before)
+	return r.caller.checkOwner(before)
 }
 
 // applyOperation applies one operation.
@@ -119,7 +119,7 @@ func (p *patch) applyOperation(m *image.Image, op jsonpatch.Operation, index int
 		if _, err := asString(name, op.Value); err != nil && op.Kind != jsonpatch.Remove {
 			return err
 		}
-		return r.authorize("modify_image", *m)
+		return r.caller.authorize("modify_image", *m)
 	}
 	if err := checkWritable(name); err != nil {
 		return err
@@ -131,11 +131,11 @@ func (p *patch) applyOperation(m *image.Image, op jsonpatch.Operation, index int
 		return p.applyLocationOperation(m, op, index)
 	}
 	if visibility, ok := op.Value.(string); ok && name == "visibility" {
-		if err := r.authorizeVisibility(image.Visibility(visibility), r.policyTarget(m)); err != nil {
+		if err := r.caller.authorizeVisibility(image.Visibility(visibility), r.caller.policyTarget(m)); err != nil {
 			return err
 		}
 	}
-	if err := r.authorize("modify_image", *m); err != nil {
+	if err := r.caller.authorize("modify_image", *m); err != nil {
 		return err
 	}
 	if slices.Contains(writableAttributes, name) {
@@ -145,7 +145,7 @@ func (p *patch) applyOperation(m *image.Image, op jsonpatch.Operation, index int
 		return p.changeBaseAttribute(m, op, name)
 	}
 	_, there := m.Properties[name]
-	there = there && r.mayReadProperty(name)
+	there = there && r.caller.mayReadProperty(name)
 	switch {
 	case op.Kind == jsonpatch.Add && op.Legacy && there:
 		return image.Errorf(image.Conflict, "Property %s already present.", truncate(name))
@@ -159,7 +159,7 @@ func (p *patch) applyOperation(m *image.Image, op jsonpatch.Operation, index int
 	case there:
 		action = policy.UpdateProperty
 	}
-	if err := r.checkProperty(name, action); err != nil {
+	if err := r.caller.checkProperty(name, action); err != nil {
 		return err
 	}
 	if op.Kind == jsonpatch.Remove {
@@ -178,7 +178,7 @@ func (p *patch) changeBaseAttribute(m *image.Image, op jsonpatch.Operation, name
 	}
 	switch name {
 	case "owner":
-		if !p.request.isAdmin {
+		if !p.request.caller.isAdmin {
 			return image.Errorf(image.Forbidden, "Attribute 'owner' can only be changed by an administrator.")
 		}
 	case "disk_format", "container_format":
@@ -225,7 +225,7 @@ func (r *request) changeTags(fn func(*image.Image, string) error) error {
 	}
 	m, err := r.loadVisibleImageFrom(r.server.cfg.Tags.GetWithoutTags)
 	if err == nil {
-		err = r.authorize("modify_image", m)
+		err = r.caller.authorize("modify_image", m)
 	}
 	if err != nil {
 		return err
@@ -235,7 +235,7 @@ func (r *request) changeTags(fn func(*image.Image, string) error) error {
 		if err := fn(m, tag); err != nil {
 			return err
 		}
-		return cmp.Or(r.checkOwner(*m), m.ApplyHashTags(before))
+		return cmp.Or(r.caller.checkOwner(*m), m.ApplyHashTags(before))
 	}); err != nil {
 		return err
 	}

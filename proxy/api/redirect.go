@@ -68,7 +68,7 @@ func listDirectTargets(r *request) error {
 	}
 	// A redirect shows the same addresses to a project, whatever the rule says.
 	//mutate:false TestCallerWithoutProjectAndRoleSeesNoNodes
-	if err := r.checkPolicyOnTarget("list_nodes", nil); err != nil && r.caller.ProjectID == "" {
+	if err := r.caller.checkPolicyOnTarget("list_nodes", nil); err != nil && r.caller.ProjectID == "" {
 		return err
 	}
 	r.http.Response.Header.Set("Cache-Control", "no-store")

@@ -11,7 +11,6 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"glimpse/proxy/access/identity"
-	"glimpse/proxy/access/policy"
 	"glimpse/proxy/reports/history"
 	"glimpse/proxy/reports/notifications"
 	"glimpse/proxy/sending/clientconn"
@@ -25,17 +24,14 @@ const metadataTimeout = 60 * time.Second
 
 // request is the state of one request, for its handler only: fasthttp reuses the request afterwards.
 type request struct {
-	server      *Server
-	http        *fasthttp.RequestCtx
-	ctx         context.Context   // ends with the handler, or when the server cuts running requests
-	traceCtx    context.Context   // like ctx, but valid until the response was sent
-	endTrace    func([]slog.Attr) // see Config.StartTrace; nil: the request is not traced
-	id          string            // X-Openstack-Request-Id
-	route       string
-	caller      identity.Identity
-	credentials policy.Credentials
-	policy      *policy.Engine
-	isAdmin     bool
+	server   *Server
+	http     *fasthttp.RequestCtx
+	ctx      context.Context   // ends with the handler, or when the server cuts running requests
+	traceCtx context.Context   // like ctx, but valid until the response was sent
+	endTrace func([]slog.Attr) // see Config.StartTrace; nil: the request is not traced
+	id       string            // X-Openstack-Request-Id
+	route    string
+	caller   caller
 
 	bodyMemory     reservation    // memory of a large JSON body
 	queries        sync.WaitGroup // running queries of a list; they may outlive the request
@@ -96,24 +92,17 @@ func (r *request) allHeaders(yield func(name, value string) bool) {
 
 // authenticate authenticates the caller and selects the policy rules for the whole request.
 func (r *request) authenticate() error {
-	caller, err := r.identify()
+	who, err := r.identify()
 	if err != nil {
 		return err
 	}
-	r.caller, r.policy = caller, r.server.cfg.Policy()
+	r.caller = caller{Identity: who, policy: r.server.cfg.Policy()}
 	if err := r.checkWebPage(); err != nil {
 		return err
 	}
-	r.credentials = policy.Credentials{
-		UserID: caller.UserID, UserDomainID: caller.UserDomainID, ProjectID: caller.ProjectID, ProjectDomainID: caller.ProjectDomainID,
-		DomainID: caller.DomainID, SystemScope: caller.SystemScope, NotAdminProject: caller.NotAdminProject, Roles: caller.Roles, ServiceRoles: caller.ServiceRoles,
-		ServiceUserID: caller.Service.UserID, ServiceUserDomainID: caller.Service.UserDomainID,
-		ServiceProjectID: caller.Service.ProjectID, ServiceProjectDomainID: caller.Service.ProjectDomainID,
-	}
-	if !r.policy.AcceptsScope(&r.credentials) {
+	if !r.caller.deriveRights() {
 		return refuseScope(r.route)
 	}
-	r.isAdmin = caller.Anonymous || r.policy.IsAdmin(r.credentials)
 	return nil
 }
 
@@ -148,7 +137,7 @@ func (r *request) loadImage(rule string) (image.Image, error) {
 	if err != nil {
 		return m, err
 	}
-	return m, r.authorize(rule, m)
+	return m, r.caller.authorize(rule, m)
 }
 
 // loadForDownload returns the image of the path if the caller may download its data, on both kinds of node.
@@ -199,10 +188,10 @@ func imageNotFound(id string) error {
 
 // canSeeImage reports whether the caller's project can see the image. It reads the members only if they decide.
 func (r *request) canSeeImage(m image.Image) (bool, error) {
-	if m.VisibleTo(r.caller.ProjectID, r.isAdmin, false) {
+	if m.VisibleTo(r.caller.ProjectID, r.caller.isAdmin, false) {
 		return true, nil
 	}
-	if !m.VisibleTo(r.caller.ProjectID, r.isAdmin, true) || r.caller.ProjectID == "" {
+	if !m.VisibleTo(r.caller.ProjectID, r.caller.isAdmin, true) || r.caller.ProjectID == "" {
 		return false, nil
 	}
 	_, err := r.server.cfg.Members.Member(r.ctx, m.ID, r.caller.ProjectID)

@@ -169,7 +169,7 @@ func serveMetadefs(route metadefs.Route) handlerFunc {
 	return func(r *request) (err error) {
 		m := metadefs.Request{
 			Query: string(r.http.URI().QueryString()), Append: r.header("X-Openstack-Append"),
-			Project: r.caller.ProjectID, Admin: r.isAdmin, Allows: r.allowsTarget,
+			Project: r.caller.ProjectID, Admin: r.caller.isAdmin, Allows: r.caller.allowsTarget,
 		}
 		if m.Namespace, err = r.pathParam("namespace"); err != nil {
 			return err

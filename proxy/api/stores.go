@@ -46,7 +46,7 @@ func listStoreDetails(r *request) error {
 	if !r.server.isMultiStore() {
 		return errSingleStore
 	}
-	if err := r.checkPolicyOnTarget("stores_info_detail", nil); err != nil {
+	if err := r.caller.checkPolicyOnTarget("stores_info_detail", nil); err != nil {
 		return err
 	}
 	list := []view.StoreDetail{}
@@ -94,10 +94,10 @@ func deleteFromStore(r *request) error {
 	if err != nil {
 		return err
 	}
-	if err := r.authorize("delete_image_location", m); err != nil {
+	if err := r.caller.authorize("delete_image_location", m); err != nil {
 		return err
 	}
-	if err := r.checkOwner(m); err != nil {
+	if err := r.caller.checkOwner(m); err != nil {
 		return err
 	}
 	return r.respondNoContent(r.server.cfg.Deleter.DeleteFromStore(r.ctx, m, store))

@@ -20,7 +20,7 @@ var errNoTasks = image.Errorf(image.NotFound, "This service has no tasks.")
 // withTaskPolicy checks the rule that protects the tasks API.
 func withTaskPolicy(fn handlerFunc) handlerFunc {
 	return func(r *request) error {
-		if err := r.checkPolicyOnTarget("tasks_api_access", nil); err != nil {
+		if err := r.caller.checkPolicyOnTarget("tasks_api_access", nil); err != nil {
 			return err
 		}
 		if r.server.cfg.Tasks == nil {
@@ -32,7 +32,7 @@ func withTaskPolicy(fn handlerFunc) handlerFunc {
 
 // queryTasks returns the tasks that the caller can see: an admin sees all tasks, others see those of their project.
 func (r *request) queryTasks(q registry.TaskQuery) ([]registry.Task, error) {
-	if !r.isAdmin {
+	if !r.caller.isAdmin {
 		q.Owner = r.caller.ProjectID
 		//mutate:false TestImportRequiresPermission
 		if q.Owner == "" { // it would select all tasks
@@ -106,7 +106,7 @@ func getTask(r *request) error {
 		return err
 	}
 	t, err := r.server.cfg.Tasks.Task(r.ctx, id)
-	if err == nil && !r.isAdmin && t.Owner != "" && t.Owner != r.caller.ProjectID || image.KindOf(err) == image.NotFound && err != nil {
+	if err == nil && !r.caller.isAdmin && t.Owner != "" && t.Owner != r.caller.ProjectID || image.KindOf(err) == image.NotFound && err != nil {
 		return image.Errorf(image.NotFound, "No task found with ID %s", truncate(id))
 	}
 	if err != nil {
@@ -128,7 +128,7 @@ const maxImageTasks = 1000
 // listImageTasks returns the tasks of an image, the newest first.
 func listImageTasks(r *request) error {
 	m, err := r.loadVisibleImage()
-	if err == nil && !r.allows("get_image", m) {
+	if err == nil && !r.caller.allows("get_image", m) {
 		err = imageNotFound(m.ID)
 	}
 	if err != nil {

@@ -46,7 +46,7 @@ type runningTransfers struct {
 // addTransfer completes t with the image and the client of the request.
 func (r *request) addTransfer(m image.Image, t *transfer) *transfer {
 	t.ImageID, t.ImageName, t.Start = m.ID, nameOrEmpty(m.Name), time.Now()
-	t.Client, t.Caller = r.server.clientAddress(r.http), r.caller
+	t.Client, t.Caller = r.server.clientAddress(r.http), r.caller.Identity
 	running := &r.server.transfers
 	running.mu.Lock()
 	defer running.mu.Unlock()

@@ -68,7 +68,7 @@ func (u *upload) checkImageData(rule string) (err error) {
 	if m := u.image; m.Status != image.Queued {
 		return image.Errorf(image.Conflict, "Image %s is in status '%s': data can be uploaded to a queued image only.", m.ID, m.Status)
 	}
-	if err := r.checkOwner(u.image); err != nil {
+	if err := r.caller.checkOwner(u.image); err != nil {
 		return err
 	}
 	if u.size > r.server.cfg.Limits.SizeCap {

@@ -103,7 +103,7 @@ func downloadFromUpstream(r *request) error {
 	if err != nil {
 		return forwardRequest(r)
 	}
-	r.caller = caller
+	r.caller.Identity = caller
 	id, _ := r.http.UserValue("id").(string)
 	wait := meter.Begin(r.ctx, meter.Database)
 	f, ok, err := r.server.cfg.Upstream.Downloads.File(r.ctx, upstream.Download{ImageID: id, Caller: caller, Header: r.headers()})
@@ -143,7 +143,7 @@ func readFromUpstream(r *request) error {
 	if err != nil && !listsVersions {
 		return forwardRequest(r)
 	}
-	r.caller = caller
+	r.caller.Identity = caller
 	wait := meter.Begin(r.ctx, meter.Database)
 	resp, ok, err := r.server.cfg.Upstream.Responses.Read(r.ctx, upstream.Request{Target: target, Header: r.headers()}, caller)
 	wait.End()
@@ -170,7 +170,7 @@ func changeAtUpstream(r *request) error {
 	refused := f.beginUpload()
 	// For the log, and for the limits of each project. The upstream service decides whether the caller is valid.
 	var unknown error
-	r.caller, unknown = r.identify()
+	r.caller.Identity, unknown = r.identify()
 	if refused != nil {
 		return refused
 	}
