@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"glimpse/proxy/images/importing"
+	"glimpse/registry"
 	"glimpse/registry/image"
 
 	"github.com/valyala/fasthttp"
@@ -21,82 +22,93 @@ func importMethods(c Config) []string {
 	return names
 }
 
+// importOrder is a request that starts an import, by the import API or as a task.
+type importOrder struct {
+	request *request
+	job     importing.Request
+}
+
 // importImage starts a task that imports the data of an image.
 func importImage(r *request) error {
 	body, err := r.readJSONObject()
 	if err != nil {
 		return err
 	}
-	q, err := r.parseImport(body)
-	if err != nil {
+	o := importOrder{request: r}
+	if err := o.parse(body); err != nil {
 		return err
 	}
-	if q.Image, err = r.loadImportTarget(q.Method); err != nil {
+	if err := o.loadImage(); err != nil {
 		return err
 	}
-	if q.Method == importing.GlanceDirect {
-		address, err := r.server.cfg.Import.StageHost(r.ctx, q.Image)
+	if o.job.Method == importing.GlanceDirect {
+		address, err := r.server.cfg.Import.StageHost(r.ctx, o.job.Image)
 		if err != nil {
 			return err
 		}
 		if address != "" {
-			resp, ok := r.forward(q.Image, address, body)
-			if !ok {
+			call := stageCall{request: r, address: address}
+			if !call.forward(o.job.Image, body) {
 				return errNotForwarded
 			}
-			return r.respondForwarded(resp)
+			return call.respond()
 		}
 	}
-	q.Caller, q.IgnoresTask = r.importCaller(), true
-	if _, err := r.server.cfg.Import.Import(r.ctx, q); err != nil {
+	o.job.IgnoresTask = true
+	if _, err := o.start(); err != nil {
 		return err
 	}
 	return r.respondEmpty(fasthttp.StatusAccepted)
 }
 
-// loadImportTarget returns the image of the path if the caller may import data with this method. If it also has the
+// loadImage reads the image of the path if the caller may import data with the method. If it also has the
 // wrong status, Glance reports only that. Else the status is checked later: this record may come from a cache.
-func (r *request) loadImportTarget(method importing.Method) (image.Image, error) {
+func (o *importOrder) loadImage() error {
+	r := o.request
 	m, err := r.loadVisibleImage()
 	if err != nil {
-		return m, err
+		return err
 	}
-	if method == importing.CopyImage {
+	if o.job.Method == importing.CopyImage {
 		err = r.caller.authorize("copy_image", m)
 	} else if err = r.caller.authorize("modify_image", m); err == nil {
 		err = r.caller.checkOwner(m)
 	}
 	if err != nil {
-		return m, cmp.Or(importing.CheckImage(m, method), err)
+		return cmp.Or(importing.CheckImage(m, o.job.Method), err)
 	}
-	return m, nil
+	o.job.Image = m
+	return nil
 }
 
-func (r *request) importCaller() importing.Caller {
-	return importing.Caller{
+func (o *importOrder) start() (registry.Task, error) {
+	r := o.request
+	o.job.Caller = importing.Caller{
 		UserID: r.caller.UserID, ProjectID: r.caller.ProjectID, Roles: r.caller.Roles,
 		RequestID: r.id, Token: image.Secret(r.header("X-Auth-Token")),
 	}
+	return r.server.cfg.Import.Import(r.ctx, o.job)
 }
 
-// parseImport converts the body of an import request.
-func (r *request) parseImport(body map[string]any) (q importing.Request, err error) {
+// parse converts the body of an import request.
+func (o *importOrder) parse(body map[string]any) (err error) {
+	q := &o.job
 	method, ok := body["method"].(map[string]any)
 	if !ok {
-		return q, image.Errorf(image.Invalid, "Import request requires a 'method' field.")
+		return image.Errorf(image.Invalid, "Import request requires a 'method' field.")
 	}
 	name, ok := method["name"].(string)
 	if !ok {
-		return q, image.Errorf(image.Invalid, "Import request requires a 'name' field.")
+		return image.Errorf(image.Invalid, "Import request requires a 'name' field.")
 	}
-	if !slices.Contains(r.server.documents.importMethods, name) {
-		return q, image.Errorf(image.Invalid, "Unknown import method name '%s'.", truncate(name))
+	if !slices.Contains(o.request.server.documents.importMethods, name) {
+		return image.Errorf(image.Invalid, "Unknown import method name '%s'.", truncate(name))
 	}
 	q.Method, q.MustSucceed = importing.Method(name), true
 	for field, to := range map[string]*bool{"all_stores_must_succeed": &q.MustSucceed, "all_stores": &q.AllStores} {
 		if v, ok := body[field]; ok {
 			if *to, ok = v.(bool); !ok {
-				return q, image.Errorf(image.Invalid, "'%s' must be boolean value only", field)
+				return image.Errorf(image.Invalid, "'%s' must be boolean value only", field)
 			}
 		}
 	}
@@ -106,23 +118,24 @@ func (r *request) parseImport(body map[string]any) (q importing.Request, err err
 	} {
 		if v := method[field]; v != nil {
 			if *to, err = asString(field, v); err != nil {
-				return q, err
+				return err
 			}
 		}
 	}
-	return q, r.parseStores(body, &q)
+	return o.parseStores(body)
 }
 
 // parseStores reads the target stores of an import from the body and the header.
-func (r *request) parseStores(body map[string]any, q *importing.Request) error {
-	if !r.server.isMultiStore() {
+func (o *importOrder) parseStores(body map[string]any) error {
+	q := &o.job
+	if !o.request.server.isMultiStore() {
 		q.AllStores = false // as in Glance, the stores have no effect
 		if !q.MustSucceed {
 			return image.Errorf(image.Invalid, "All_stores_must_succeed can only be set at a site with several stores.")
 		}
 		return nil
 	}
-	header := r.header("X-Image-Meta-Store")
+	header := o.request.header("X-Image-Meta-Store")
 	v, inBody := body["stores"]
 	switch {
 	case q.AllStores && (inBody || header != ""):

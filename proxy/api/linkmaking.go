@@ -21,6 +21,13 @@ const defaultLinkLifetime = time.Hour
 
 var errLinksOff = image.Errorf(image.Conflict, "This service makes no links, because its configuration has no links.keys.")
 
+// linkOrder is a request that makes a link.
+type linkOrder struct {
+	request *request
+	image   image.Image // set by load
+	grant   links.Grant // set by newGrant
+}
+
 // getTempURL answers Glance's request for a temporary URL, with the checks in Glance's order. The caller downloads the data
 // itself and follows no redirect, so the link names the caller's nearest node.
 func getTempURL(r *request) error {
@@ -31,14 +38,14 @@ func getTempURL(r *request) error {
 	if err != nil {
 		return err
 	}
+	l := linkOrder{request: r}
 	//mutate:replace TestSettingsDecideAboutLinks "download_from_store", =>
 	//mutate:replace TestSettingsDecideAboutLinks , "download_image" =>
-	m, err := r.loadForLink("download_from_store", "download_image")
-	if err != nil {
+	if err := l.load("download_from_store", "download_image"); err != nil {
 		return err
 	}
 	//mutate:false TestTempURLAnswersInOrderOfGlance
-	if !slices.Contains(view.StoreIDs(m), store) {
+	if !slices.Contains(view.StoreIDs(l.image), store) {
 		return image.Errorf(image.NotFound, "The store %s has no copy of the image.", store)
 	}
 	options := r.server.cfg.Links()
@@ -47,45 +54,43 @@ func getTempURL(r *request) error {
 	}
 	//mutate:replace TestLinkIsSignedForItsLifetime , options.MaxLifetime =>
 	//mutate:replace TestLinkIsSignedForItsLifetime min(options.TempURLLifetime, => min(
-	g, err := r.newGrant(m, min(options.TempURLLifetime, options.MaxLifetime))
-	if err != nil {
+	if err := l.newGrant(min(options.TempURLLifetime, options.MaxLifetime)); err != nil {
 		return err
 	}
-	link := r.publicEndpoint() + linkTarget(options, m, g)
-	if node, ok := r.chooseTarget(direct.Download{ImageID: m.ID, Link: true}); ok {
-		link = node.Endpoint + linkTarget(options, m, g) + "&" + ticketParameter + "=" + node.Ticket
+	link := r.publicEndpoint() + l.target(options)
+	if node, ok := r.chooseTarget(direct.Download{ImageID: l.image.ID, Link: true}); ok {
+		link = node.Endpoint + l.target(options) + "&" + ticketParameter + "=" + node.Ticket
 	}
-	return r.respondLink(m, g, store, link)
+	return l.respond(store, link)
 }
 
 // getLink makes a link for another machine and a longer time. So the link has the address of the service, not of a node.
 func getLink(r *request) error {
+	l := linkOrder{request: r}
 	//mutate:replace TestSettingsDecideAboutLinks "download_image" =>
-	m, err := r.loadForLink("download_image")
-	if err != nil {
+	if err := l.load("download_image"); err != nil {
 		return err
 	}
 	options := r.server.cfg.Links()
 	if !options.Enabled() {
 		return errLinksOff
 	}
-	lifetime, err := r.requestedLifetime(options.MaxLifetime)
+	lifetime, err := l.requestedLifetime(options.MaxLifetime)
 	if err != nil {
 		return err
 	}
-	g, err := r.newGrant(m, lifetime)
+	if err := l.newGrant(lifetime); err != nil {
+		return err
+	}
+	if l.grant.Raw, err = l.option("raw"); err != nil {
+		return err
+	}
+	isShort, err := l.option("short")
 	if err != nil {
 		return err
 	}
-	if g.Raw, err = r.linkOption("raw"); err != nil {
-		return err
-	}
-	isShort, err := r.linkOption("short")
-	if err != nil {
-		return err
-	}
-	if g.Raw { // the maker can read the reason for a refusal, and a boot loader can't
-		if _, _, err := r.openDisk(m, false); err != nil {
+	if l.grant.Raw { // the maker can read the reason for a refusal, and a boot loader can't
+		if _, _, err := r.openDisk(l.image, false); err != nil {
 			return err
 		}
 	}
@@ -94,18 +99,18 @@ func getLink(r *request) error {
 		r.http.Response.Header.Set(linkAddressHeader, "configured")
 	}
 	if !isShort {
-		return r.respondLink(m, g, "", r.publicEndpoint()+linkTarget(options, m, g))
+		return l.respond("", r.publicEndpoint()+l.target(options))
 	}
-	link := r.publicEndpoint() + linkPrefix + m.ID + "/" + options.SignShort(g) + "/" + linkFileName(m, g)
+	link := r.publicEndpoint() + linkPrefix + l.image.ID + "/" + options.SignShort(l.grant) + "/" + l.fileName()
 	if len(link) > links.MaxShortLength {
 		return image.Errorf(image.Conflict, "The link would have %d characters instead of at most %d. The service needs a shorter address.",
 			len(link), links.MaxShortLength)
 	}
-	return r.respondLink(m, g, "", link)
+	return l.respond("", link)
 }
 
-func (r *request) linkOption(name string) (bool, error) {
-	query := r.http.QueryArgs()
+func (l *linkOrder) option(name string) (bool, error) {
+	query := l.request.http.QueryArgs()
 	if !query.Has(name) {
 		return false, nil
 	}
@@ -116,8 +121,8 @@ func (r *request) linkOption(name string) (bool, error) {
 	return value, nil
 }
 
-func (r *request) requestedLifetime(longest time.Duration) (time.Duration, error) {
-	query := r.http.QueryArgs()
+func (l *linkOrder) requestedLifetime(longest time.Duration) (time.Duration, error) {
+	query := l.request.http.QueryArgs()
 	if !query.Has("expires_in") {
 		//mutate:replace TestLinkIsSignedForItsLifetime , longest =>
 		return min(defaultLinkLifetime, longest), nil
@@ -130,17 +135,18 @@ func (r *request) requestedLifetime(longest time.Duration) (time.Duration, error
 	return time.Duration(seconds) * time.Second, nil
 }
 
-// loadForLink returns the image of the path if the caller may make a link to it. The user's own token must pass the rules.
+// load reads the image of the path if the caller may make a link to it. The user's own token must pass the rules.
 // The roles of a service token count only for generate_image_temp_url, so a service gets no images that its user can't have.
-func (r *request) loadForLink(rules ...string) (image.Image, error) {
+func (l *linkOrder) load(rules ...string) error {
+	r := l.request
 	//mutate:replace TestNoRouteRevealsPrivateImageOfAnotherProject r.loadVisibleImage() => r.loadAnyImage(r.server.cfg.Images.Get)
 	m, err := r.loadVisibleImage()
 	if err != nil {
-		return m, err
+		return err
 	}
 	for _, rule := range rules {
 		if err := r.caller.authorize(rule, m); err != nil {
-			return m, err
+			return err
 		}
 	}
 	both := r.caller.credentials
@@ -150,47 +156,51 @@ func (r *request) loadForLink(rules ...string) (image.Image, error) {
 	}
 	//mutate:false TestTempURLAnswersInOrderOfGlance
 	if !r.caller.Anonymous && !r.caller.policy.Allows("generate_image_temp_url", both, r.caller.policyTarget(&m)) {
-		return m, image.Errorf(image.Forbidden, "You are not authorized to complete generate_image_temp_url action.")
+		return image.Errorf(image.Forbidden, "You are not authorized to complete generate_image_temp_url action.")
 	}
 	//mutate:false TestOnlyPermittedCallersGetLinks
 	if m.Status != image.Active {
-		return m, image.Errorf(image.Conflict, "The image is %s. Only active images have links.", m.Status)
+		return image.Errorf(image.Conflict, "The image is %s. Only active images have links.", m.Status)
 	}
-	return m, nil
+	l.image = m
+	return nil
 }
 
 // newGrant uses the rights of an admin only if the link needs them. So an admin's link to a public image ends when the
 // owner makes the image private.
-func (r *request) newGrant(m image.Image, lifetime time.Duration) (links.Grant, error) {
+func (l *linkOrder) newGrant(lifetime time.Duration) error {
+	r, m := l.request, l.image
 	withoutAdmin := request{server: r.server, ctx: r.ctx, caller: caller{Identity: r.caller.Identity}}
 	visible, err := withoutAdmin.canSeeImage(m)
-	return links.Grant{
+	l.grant = links.Grant{
 		//mutate:replace TestLinkIsSignedForItsLifetime Add(lifetime) => Add(2 * lifetime)
 		ImageID: m.ID, Created: m.CreatedAt.Unix(), Expires: time.Now().Add(lifetime).Unix(),
 		//mutate:replace TestLinkEndsWithItsImage !visible => (!visible || true)
 		Project: r.caller.ProjectID, User: r.caller.UserID, Admin: r.caller.isAdmin && !visible,
-	}, err
+	}
+	return err
 }
 
 var fileExtension = regexp.MustCompile(`^[a-z0-9]{1,16}$`)
 
-// linkTarget returns the path and the query of a link.
-func linkTarget(options links.Options, m image.Image, g links.Grant) string {
-	return linkPrefix + m.ID + "/" + linkFileName(m, g) + "?" + links.Parameter + "=" + options.Sign(g)
+// target returns the path and the query of a link.
+func (l *linkOrder) target(options links.Options) string {
+	return linkPrefix + l.image.ID + "/" + l.fileName() + "?" + links.Parameter + "=" + options.Sign(l.grant)
 }
 
-// linkFileName is for programs that choose the format by the name.
-func linkFileName(m image.Image, g links.Grant) string {
+// fileName is for programs that choose the format by the name.
+func (l *linkOrder) fileName() string {
 	name := "image"
-	if g.Raw {
+	if l.grant.Raw {
 		name += ".raw"
-	} else if m.DiskFormat != nil && fileExtension.MatchString(*m.DiskFormat) {
-		name += "." + *m.DiskFormat
+	} else if format := l.image.DiskFormat; format != nil && fileExtension.MatchString(*format) {
+		name += "." + *format
 	}
 	return name
 }
 
-func (r *request) respondLink(m image.Image, g links.Grant, store, link string) error {
+func (l *linkOrder) respond(store, link string) error {
+	r, m, g := l.request, l.image, l.grant
 	expires := time.Unix(g.Expires, 0).UTC()
 	if notify := r.server.cfg.OnLink; notify != nil {
 		notify(notifications.Link{ImageID: m.ID, Owner: m.OwnerID(), StoreID: store, ProjectID: g.Project, UserID: g.User, Expires: expires})

@@ -6,6 +6,7 @@ import (
 	"encoding/json/v2"
 	"io"
 	"net/url"
+	"sync"
 	"time"
 
 	"glimpse/proxy/access/policy"
@@ -22,6 +23,12 @@ const (
 )
 
 var errTooManyLists = image.Errorf(image.Unavailable, "Too many image lists are running. Try again later.")
+
+// listing is a request for a page of images.
+type listing struct {
+	request *request
+	queries sync.WaitGroup // running queries; they may outlive the request
+}
 
 // listImages returns one page of images.
 func listImages(r *request) error {
@@ -40,13 +47,14 @@ func listImages(r *request) error {
 	if !r.server.lists.Wait(wait, project, maxWaitingLists) {
 		return errTooManyLists
 	}
-	defer r.server.running.Go(func() { r.queries.Wait(); r.server.lists.Release(project) })
-	page, marker, err := r.readableImages(q)
+	l := &listing{request: r}
+	defer r.server.running.Go(func() { l.queries.Wait(); r.server.lists.Release(project) })
+	page, marker, err := l.readableImages(q)
 	if err != nil {
 		return err
 	}
 	body := r.newJSONBuffer()
-	if err := r.writePage(body, values, page, marker); err != nil {
+	if err := l.writePage(body, values, page, marker); err != nil {
 		body.Close()
 		return err
 	}
@@ -59,7 +67,7 @@ const maxPageSize = 4 << 20
 
 // writePage writes images until the page has its maximum size. marker begins the next page;
 // it is "" after the last page. values are the parameters of the request.
-func (r *request) writePage(w io.Writer, values url.Values, page []image.Image, marker string) error {
+func (l *listing) writePage(w io.Writer, values url.Values, page []image.Image, marker string) error {
 	values.Del("marker")
 	e := jsontext.NewEncoder(w, jsontext.EscapeForHTML(false))
 	if err := writeTokens(e, jsontext.BeginObject, jsontext.String("first"), jsontext.String(pageLink("/v2/images", values)), jsontext.String("images"), jsontext.BeginArray); err != nil {
@@ -70,7 +78,7 @@ func (r *request) writePage(w io.Writer, values url.Values, page []image.Image, 
 			marker = page[i-1].ID
 			break
 		}
-		if err := json.MarshalEncode(e, r.renderImage(m), json.Deterministic(true)); err != nil {
+		if err := json.MarshalEncode(e, l.request.renderImage(m), json.Deterministic(true)); err != nil {
 			return err
 		}
 	}
@@ -96,7 +104,8 @@ const maxListQueries = 20
 
 // readableImages returns a page of the images that the rule get_image allows, and the marker of the next one ("" at
 // the end). Forbidden images don't make it shorter until maxListQueries. The client then continues the search.
-func (r *request) readableImages(q registry.Query) (page []image.Image, marker string, err error) {
+func (l *listing) readableImages(q registry.Query) (page []image.Image, marker string, err error) {
+	r := l.request
 	//mutate:false TestProtectedPropertiesByRole
 	if r.caller.filtersHiddenProperty(q) {
 		return nil, "", nil
@@ -106,7 +115,7 @@ func (r *request) readableImages(q registry.Query) (page []image.Image, marker s
 	q.ExactNames = r.caller.policy.ProtectsProperties()
 	limit := q.Limit
 	for range maxListQueries {
-		found, err := r.queryImages(q)
+		found, err := l.queryImages(q)
 		if err != nil {
 			return nil, "", err
 		}
@@ -131,12 +140,13 @@ func (r *request) readableImages(q registry.Query) (page []image.Image, marker s
 
 // queryImages runs a query, and stops waiting when the client disconnects. The query continues and keeps its slot in
 // Server.lists: a database does not notice the closed connection, and abandoned queries would pile up.
-func (r *request) queryImages(q registry.Query) ([]image.Image, error) {
+func (l *listing) queryImages(q registry.Query) ([]image.Image, error) {
+	r := l.request
 	done := make(chan struct{})
 	ctx, cancel := context.WithTimeout(r.server.ctx, metadataTimeout)
 	var found []image.Image
 	var failed error
-	r.queries.Go(func() {
+	l.queries.Go(func() {
 		defer cancel()
 		defer close(done)
 		found, failed = r.server.cfg.Images.List(ctx, q)

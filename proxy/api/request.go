@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"net/url"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -33,8 +32,7 @@ type request struct {
 	route    string
 	caller   caller
 
-	bodyMemory     reservation    // memory of a large JSON body
-	queries        sync.WaitGroup // running queries of a list; they may outlive the request
+	bodyMemory     reservation // memory of a large JSON body
 	start          time.Time
 	bodySize       int64                         // bytes of a JSON body
 	logLevel       slog.Level                    // level of the access log entry

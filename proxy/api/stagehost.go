@@ -74,46 +74,52 @@ func withoutPassword(address string) string {
 	return u.Redacted()
 }
 
-// forwardedResponse is the response of another Glance.
-type forwardedResponse struct {
+// stageCall is a request that goes on to the Glance at address.
+type stageCall struct {
+	request *request
+	address string
+
+	// forward sets the response of the Glance.
 	code        int
 	unavailable bool // the Glance has not answered
 	contentType string
 	body        []byte
 }
 
-// forward sends this request to the Glance at address, with the caller's token. Without an answer, the response has
-// the code 502 or 504. ok is false if the request must not be forwarded.
-func (r *request) forward(m image.Image, address string, body any) (resp forwardedResponse, ok bool) {
-	end, refusal := r.server.stageHosts.begin(m.ID, address)
+// forward sends the request with the caller's token. Without an answer, the response has
+// the code 502 or 504. It returns false if the request must not be forwarded.
+func (c *stageCall) forward(m image.Image, body any) bool {
+	r := c.request
+	end, refusal := r.server.stageHosts.begin(m.ID, c.address)
 	if refusal != "" {
-		r.server.cfg.Log.Warn("a request is not forwarded to the Glance that has staged the image", "reason", refusal, "image", m.ID, "address", withoutPassword(address))
-		return resp, false
+		r.server.cfg.Log.Warn("a request is not forwarded to the Glance that has staged the image",
+			"reason", refusal, "image", m.ID, "address", withoutPassword(c.address))
+		return false
 	}
 	defer end()
-	resp, err := r.sendTo(address, body)
-	if err != nil {
+	if err := c.send(body); err != nil {
 		r.cause = err
-		resp = forwardedResponse{code: fasthttp.StatusBadGateway, unavailable: true}
+		c.code, c.unavailable = fasthttp.StatusBadGateway, true
 		if op := (*net.OpError)(nil); r.ctx.Err() != nil || errors.As(err, &op) {
-			resp.code = fasthttp.StatusGatewayTimeout // as in Glance, also for a refused connection
+			c.code = fasthttp.StatusGatewayTimeout // as in Glance, also for a refused connection
 		}
 	}
-	return resp, true
+	return true
 }
 
-func (r *request) sendTo(address string, body any) (forwardedResponse, error) {
+func (c *stageCall) send(body any) error {
+	r := c.request
 	var text []byte
 	if body != nil {
 		var err error
 		if text, err = encodeJSON(body); err != nil {
-			return forwardedResponse{}, err
+			return err
 		}
 	}
-	target := strings.TrimRight(address, "/") + string(r.http.URI().PathOriginal())
+	target := strings.TrimRight(c.address, "/") + string(r.http.URI().PathOriginal())
 	req, err := http.NewRequestWithContext(r.ctx, string(r.http.Method()), target, bytes.NewReader(text))
 	if err != nil {
-		return forwardedResponse{}, err
+		return err
 	}
 	for _, name := range []string{"X-Auth-Token", "X-Image-Meta-Store", "Accept"} {
 		if v := r.header(name); v != "" {
@@ -126,31 +132,33 @@ func (r *request) sendTo(address string, body any) (forwardedResponse, error) {
 	}
 	resp, err := r.server.stageHosts.client.Do(req)
 	if err != nil {
-		return forwardedResponse{}, err
+		return err
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxForwardedResponse))
 	if err != nil {
-		return forwardedResponse{}, err
+		return err
 	}
 	if id := resp.Header.Get(requestIDHeader); requestIDPattern.MatchString(id) {
 		r.http.Response.Header.Set(requestIDHeader, id)
 	}
 	if resp.StatusCode/100 == 3 {
-		return forwardedResponse{}, errors.New("the Glance answers with a redirect")
+		return errors.New("the Glance answers with a redirect")
 	}
-	return forwardedResponse{code: resp.StatusCode, contentType: resp.Header.Get("Content-Type"), body: b}, nil
+	c.code, c.contentType, c.body = resp.StatusCode, resp.Header.Get("Content-Type"), b
+	return nil
 }
 
-// respondForwarded sends the response of another Glance to the client.
-func (r *request) respondForwarded(resp forwardedResponse) error {
-	if resp.unavailable {
-		writeError(r.http, resp.code, "Stage host is unavailable")
+// respond sends the response of another Glance to the client.
+func (c *stageCall) respond() error {
+	r := c.request
+	if c.unavailable {
+		writeError(r.http, c.code, "Stage host is unavailable")
 		return nil
 	}
-	r.http.Response.SetStatusCode(resp.code)
-	r.http.Response.Header.SetContentType(resp.contentType)
-	r.http.Response.SetBodyRaw(resp.body)
+	r.http.Response.SetStatusCode(c.code)
+	r.http.Response.Header.SetContentType(c.contentType)
+	r.http.Response.SetBodyRaw(c.body)
 	return nil
 }
 
@@ -169,9 +177,9 @@ func (r *request) deleteOnStageHost(m image.Image) (done bool, err error) {
 	if r.server.cfg.Deleter.CheckMayDelete(r.ctx) != nil { // the Glance would delete the image of the original
 		return false, nil
 	}
-	resp, ok := r.forward(m, address, nil)
-	if !ok || resp.code >= 500 {
+	call := stageCall{request: r, address: address}
+	if !call.forward(m, nil) || call.code >= 500 {
 		return false, nil
 	}
-	return true, r.respondForwarded(resp)
+	return true, call.respond()
 }

@@ -207,24 +207,25 @@ func createTask(r *request) error {
 	if r.server.cfg.Import == nil {
 		return errNoTasks
 	}
+	o := importOrder{request: r}
 	switch body["type"] {
 	case registry.TaskImport:
-		return r.createNewImageTask(body["input"])
+		return o.createNewImageTask(body["input"])
 	case registry.TaskImageImport:
-		return r.createImageTask(body["input"])
+		return o.createImageTask(body["input"])
 	case registry.TaskLocation:
 		return image.Errorf(image.Invalid, "Create this task with POST /v2/images/{image_id}/locations.")
 	}
 	return invalidValue("type", "import or api_image_import")
 }
 
-func (r *request) respondTask(t registry.Task) error {
-	r.setLocation(r.publicEndpoint() + "/v2/tasks/" + t.ID)
-	return r.respondJSON(fasthttp.StatusCreated, task(t))
+func (o *importOrder) respondTask(t registry.Task) error {
+	o.request.setLocation(o.request.publicEndpoint() + "/v2/tasks/" + t.ID)
+	return o.request.respondJSON(fasthttp.StatusCreated, task(t))
 }
 
 // createImageTask does the same as importImage. The input has the form in which tasks show it.
-func (r *request) createImageTask(v any) error {
+func (o *importOrder) createImageTask(v any) error {
 	input, _ := v.(map[string]any)
 	body, ok := input["import_req"].(map[string]any)
 	if !ok {
@@ -237,49 +238,49 @@ func (r *request) createImageTask(v any) error {
 	if stores, ok := input["backend"]; ok && body["all_stores"] != true {
 		body["stores"] = stores
 	}
-	q, err := r.parseImport(body)
-	if err != nil {
+	if err := o.parse(body); err != nil {
 		return err
 	}
-	r.http.SetUserValue("id", url.PathEscape(id))
-	if q.Image, err = r.loadImportTarget(q.Method); err != nil {
+	o.request.http.SetUserValue("id", url.PathEscape(id))
+	if err := o.loadImage(); err != nil {
 		return err
 	}
-	q.Caller = r.importCaller()
-	t, err := r.server.cfg.Import.Import(r.ctx, q)
+	t, err := o.start()
 	if err == nil && t.ID == "" {
 		err = image.Errorf(image.Conflict, "All stores have the image already.")
 	}
 	if err != nil {
 		return err
 	}
-	return r.respondTask(t)
+	return o.respondTask(t)
 }
 
-func (r *request) createNewImageTask(input any) error {
-	m, from, err := r.parseTaskInput(input)
+func (o *importOrder) createNewImageTask(input any) error {
+	r := o.request
+	m, from, err := o.parseTaskInput(input)
 	if err != nil {
 		return err
 	}
 	if m, err = r.server.cfg.Images.Create(r.ctx, m); err != nil {
 		return err
 	}
-	t, err := r.server.cfg.Import.Import(r.ctx, importing.Request{
-		Image: m, Method: importing.WebDownload, URI: from, TaskType: registry.TaskImport, MustSucceed: true, Caller: r.importCaller(),
-	})
+	o.job = importing.Request{
+		Image: m, Method: importing.WebDownload, URI: from, TaskType: registry.TaskImport, MustSucceed: true,
+	}
+	t, err := o.start()
 	if err != nil {
-		r.removeNewImage(m)
+		o.removeNewImage()
 		return err
 	}
 	if r.server.cfg.History.IsOn() {
 		r.change = &change{action: "create"}
 		r.change.noteRecord(m)
 	}
-	return r.respondTask(t)
+	return o.respondTask(t)
 }
 
 // parseTaskInput returns the image and the URL of its data. The names of the fields are those of Glance.
-func (r *request) parseTaskInput(v any) (m image.Image, from string, err error) {
+func (o *importOrder) parseTaskInput(v any) (m image.Image, from string, err error) {
 	input, ok := v.(map[string]any)
 	if !ok {
 		return m, "", invalidValue("input", "an object")
@@ -301,12 +302,13 @@ func (r *request) parseTaskInput(v any) (m image.Image, from string, err error) 
 			properties[name] = value
 		}
 	}
-	m, err = r.parseNewImage(properties)
+	m, err = o.request.parseNewImage(properties)
 	return m, from, err
 }
 
 // removeNewImage deletes an image after its import could not start.
-func (r *request) removeNewImage(m image.Image) {
+func (o *importOrder) removeNewImage() {
+	r, m := o.request, o.job.Image
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), 10*time.Second)
 	defer cancel()
 	if err := r.server.cfg.Deleter.Delete(ctx, m); err != nil {
