@@ -113,7 +113,7 @@ func (d *download) compressBody(ctx context.Context, plain chunk.Body, p *client
 	h.Set("Content-Encoding", string(d.coding))
 	h.Set("ETag", "W/"+codedETag(d.etag, d.coding))
 	h.Del("Accept-Ranges") // ranges count the bytes of the uncompressed data
-	return c.NewBody(ctx, client, *d.object, d.part.off, d.part.n, plain)
+	return c.NewBody(ctx, client, *d.object, d.part.Off, d.part.N, plain)
 }
 
 // deliveryMeter asks the kernel what the client has acknowledged. The time of writes would show nothing until the send buffer,

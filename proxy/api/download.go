@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"glimpse/backends/httpread"
 	"glimpse/cachestore/chunk"
+	"glimpse/proxy/api/byterange"
 	"glimpse/proxy/images/origin"
 	"glimpse/proxy/reports/notifications"
 	"glimpse/proxy/sending/clientconn"
@@ -31,7 +33,7 @@ type download struct {
 
 	// send sets these fields from the headers of the request.
 	coding compression.Coding // "": none
-	part   byteRange
+	part   byterange.Range
 }
 
 // downloadImage returns the data of an image or a range of it. HEAD returns the same headers. The caller is
@@ -125,8 +127,9 @@ func (d *download) preferredStores() ([]string, error) {
 
 // wantsFormerFile reports whether the client continues a download of the file from which the image was converted.
 func (d *download) wantsFormerFile() (size int64, ok bool) {
-	size, ok = parseDigits(d.request.header(image.FileSizeHeader))
-	if !ok || size == 0 || size != d.image.UploadedFile().Size || d.image.Size == nil || size == *d.image.Size {
+	named, err := strconv.ParseUint(d.request.header(image.FileSizeHeader), 10, 63)
+	size, m := int64(named), &d.image
+	if err != nil || size == 0 || size != m.UploadedFile().Size || m.Size == nil || size == *m.Size {
 		return 0, false
 	}
 	d.request.http.Response.Header.Set("Cache-Control", "no-store") // other clients must not get this response
@@ -153,7 +156,7 @@ func (d *download) send() error {
 		return err
 	}
 	d.part = part
-	if !r.http.IsHead() && part.n > 0 && d.redirectDownload() {
+	if !r.http.IsHead() && part.N > 0 && d.redirectDownload() {
 		h.Del("Accept-Ranges")
 		h.Del("ETag")
 		return nil
@@ -162,13 +165,13 @@ func (d *download) send() error {
 		h.Set("Content-MD5", *sum) // as in Glance: hexadecimal, and of the whole image even for a range
 	}
 	if partial {
-		h.Set("Content-Range", fmt.Sprintf("bytes %d-%d/%d", part.off, part.off+part.n-1, d.size))
+		h.Set("Content-Range", fmt.Sprintf("bytes %d-%d/%d", part.Off, part.Off+part.N-1, d.size))
 		r.http.Response.SetStatusCode(fasthttp.StatusPartialContent)
 	}
 	h.SetContentType("application/octet-stream")
 	if r.http.IsHead() {
 		r.http.Response.SkipBody = true
-		h.SetContentLength(int(part.n))
+		h.SetContentLength(int(part.N))
 		return nil
 	}
 	if err := d.openBody(); err != nil {
@@ -198,6 +201,20 @@ func (d *download) answerConditions() bool {
 	return true
 }
 
+// requestedRange returns the range that the request's headers select.
+func (r *request) requestedRange(size int64, etag string) (part byterange.Range, partial bool, err error) {
+	whole := byterange.Range{N: size}
+	if r.hasHeader("Range") && passesIfRange(r.header("If-Range"), etag) {
+		part, err = byterange.Parse(r.header("Range"), size)
+		return part, true, err
+	}
+	if r.hasHeader("Content-Range") {
+		part, err = byterange.ParseContentRange(r.header("Content-Range"), size)
+		return part, true, err
+	}
+	return whole, false, nil
+}
+
 // openBody opens the range in the cache (package cachestore), and makes it the response body. For a chunk that the
 // cache lacks, Router.ToZone of cluster/routing selects the node to ask.
 //
@@ -211,7 +228,7 @@ func (d *download) openBody() error {
 	}
 	r.transfer.Update(r.caller.nameIn)
 	ctx, cancel := context.WithCancel(r.traceCtx)
-	body, err := d.open(ctx, d.part.off, d.part.n)
+	body, err := d.open(ctx, d.part.Off, d.part.N)
 	if err != nil {
 		cancel()
 		return err
@@ -221,7 +238,7 @@ func (d *download) openBody() error {
 		r.respondStream(compressed, -1, pacer, cancel)
 		r.responseStream.delivered = &compressed.Passed
 	} else {
-		r.respondStream(body, d.part.n, pacer, cancel)
+		r.respondStream(body, d.part.N, pacer, cancel)
 	}
 	stream := r.responseStream
 	stream.transfer, stream.redirected = d.track(), r.wasRedirected()

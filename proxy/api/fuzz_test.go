@@ -11,24 +11,6 @@ import (
 	"glimpse/registry/image"
 )
 
-func FuzzRange(f *testing.F) {
-	for _, s := range []string{"bytes=0-0", "bytes=-5", "bytes=5-", "bytes=5-2", "bytes=0-1,2-3", "bytes=", "lines=1-2", "bytes=99999999999999999999-", "bytes 0-4/*", "bytes -5/10", "bytes 1-2/10"} {
-		f.Add(s, int64(1024))
-		f.Add(s, int64(0))
-	}
-	f.Fuzz(func(t *testing.T, h string, size int64) {
-		if size < 0 {
-			return
-		}
-		for _, parse := range []func(string, int64) (byteRange, error){parseRange, parseContentRange} {
-			s, err := parse(h, size)
-			if err == nil && (s.off < 0 || s.n <= 0 || s.off+s.n > size || s.off+s.n < 0) {
-				t.Errorf("%q of %d: %+v", h, size, s)
-			}
-		}
-	})
-}
-
 func FuzzListQuery(f *testing.F) {
 	for _, s := range []string{
 		"limit=5&marker=x", "sort=name:asc,size", "sort_key=name&sort_dir=asc", "name=in:a,%22b,c%22", "created_at=gte:2020-01-01T00:00:00Z", "size_min=1&size_max=2", "tag=a&tag=b", "visibility=all&member_status=all",

@@ -127,9 +127,9 @@ func (l *linkOrder) requestedLifetime(longest time.Duration) (time.Duration, err
 		//mutate:replace TestLinkIsSignedForItsLifetime , longest =>
 		return min(defaultLinkLifetime, longest), nil
 	}
-	seconds, ok := parseDigits(string(query.Peek("expires_in")))
+	seconds, err := strconv.ParseUint(string(query.Peek("expires_in")), 10, 63)
 	//mutate:false TestLinkLifetimeIsLimited
-	if limit := int64(longest / time.Second); !ok || seconds < 1 || seconds > limit {
+	if limit := int64(longest / time.Second); err != nil || seconds < 1 || int64(seconds) > limit {
 		return 0, image.Errorf(image.Invalid, "A link can be valid for 1 to %d seconds (links.max_lifetime).", limit)
 	}
 	return time.Duration(seconds) * time.Second, nil

@@ -52,7 +52,7 @@ func sendDisk(r *request, m image.Image) error {
 	// A range without the end has nothing to hold back, and its client has no hash of the disk.
 	part, _, rangeErr := r.requestedRange(d.Size, file.etag)
 	//mutate:false TestPartsOfUncheckedDiskWaitForHash
-	if d.IsDecoded() && rangeErr == nil && part.off+part.n < d.Size && !r.http.IsHead() {
+	if d.IsDecoded() && rangeErr == nil && part.Off+part.N < d.Size && !r.http.IsHead() {
 		if d, file, err = r.awaitHash(m, d, file, hashPatience); err != nil {
 			return err
 		}

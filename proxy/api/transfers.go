@@ -104,7 +104,7 @@ func (s *Server) MeasureTransfers(ctx context.Context) {
 // track lists the response body in Server.Transfers. Only the bytes that the client's machine has acknowledged
 // count, because the send buffer can hold the data of several minutes.
 func (d *download) track() *transfer {
-	r, size := d.request, d.part.n
+	r, size := d.request, d.part.N
 	conn, out, delivered := r.http.Conn(), r.responseStream.out, r.responseStream.delivered
 	var before uint64 // of earlier responses
 	if info := clientconn.TCPInfo(conn); info != nil {

@@ -270,8 +270,8 @@ func (f *forwarding) send() error {
 	q.NeedsLength = !r.http.Request.Header.IsHTTP11()
 	if file := f.file; file != nil {
 		part, _, err := r.requestedRange(*file.Image.Size, file.ETag)
-		if err == nil && part.off+part.n == *file.Image.Size {
-			q.From = part.off
+		if err == nil && part.Off+part.N == *file.Image.Size {
+			q.From = part.Off
 		}
 	}
 	cause := meter.Store
