@@ -85,9 +85,9 @@ func TestBusyClientLosesNoRequestAtStop(t *testing.T) {
 
 // The end of the stream would wait behind the bytes that the client does not read.
 func TestClientThatPausesTooLongIsReset(t *testing.T) {
-	ended := make(chan struct{})
+	ended := make(chan notifications.Download, 1)
 	n := newNode(t, func(c *Config) {
-		c.PauseTimeout, c.OnDownload = time.Second, func(notifications.Download) { close(ended) }
+		c.PauseTimeout, c.Observer = time.Second, channelObserver{downloads: ended}
 	})
 	id, data := n.newImage(memberToken, ""), testkit.Bytes(16<<20)
 	n.store.Replace("large", data)

@@ -114,7 +114,7 @@ func (s *Server) respondMalformed(http *fasthttp.RequestCtx, err error) {
 		s.closeAfterResponse(http)
 	}
 	if _, noRequest := err.(*net.OpError); noRequest { //nolint:errorlint // a wrapped error means that a part of a request was read
-		s.cfg.Observe(r.route, code, 0)
+		s.cfg.Observer.StatusSent(r.route, code, 0)
 		return // load balancers open such connections to check the port
 	}
 	r.recordRequest(size)

@@ -202,9 +202,9 @@ func (l *linkOrder) fileName() string {
 func (l *linkOrder) respond(store, link string) error {
 	r, m, g := l.request, l.image, l.grant
 	expires := time.Unix(g.Expires, 0).UTC()
-	if notify := r.server.cfg.OnLink; notify != nil {
-		notify(notifications.Link{ImageID: m.ID, Owner: m.OwnerID(), StoreID: store, ProjectID: g.Project, UserID: g.User, Expires: expires})
-	}
+	r.server.cfg.Observer.LinkMade(notifications.Link{
+		ImageID: m.ID, Owner: m.OwnerID(), StoreID: store, ProjectID: g.Project, UserID: g.User, Expires: expires,
+	})
 	body := map[string]any{"image_id": m.ID, "temp_url": link, "expires_at": expires.Format(time.RFC3339)}
 	if store != "" {
 		body["store_id"] = store

@@ -127,7 +127,7 @@ func TestSettingsDecideAboutLinks(t *testing.T) {
 func TestLinksDownloadWithoutToken(t *testing.T) {
 	made, sent := make(chan notifications.Link, 10), make(chan notifications.Download, 10)
 	n := newNodeWithLinks(t, func(c *Config) {
-		c.OnLink, c.OnDownload = func(l notifications.Link) { made <- l }, func(d notifications.Download) { sent <- d }
+		c.Observer = channelObserver{links: made, downloads: sent}
 	})
 	data := backendtest.MakeData(200_000)
 	id, other := n.newActiveImage(memberToken, "", data), n.newActiveImage(memberToken, "", data)

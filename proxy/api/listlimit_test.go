@@ -41,7 +41,7 @@ func TestListQueryIsCancelledWhenClientDisconnects(t *testing.T) {
 	codes := make(chan int, 100)
 	n := newNode(t, func(c *Config) {
 		h, c.MaxLists = blockLists(c), 1
-		c.Observe = func(_ string, code int, _ time.Duration) { codes <- code }
+		c.Observer = channelObserver{codes: codes}
 	})
 	conn, err := net.Dial("tcp", n.addr)
 	testkit.Must(t, err)

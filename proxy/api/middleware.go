@@ -28,9 +28,7 @@ const requestIDHeader = "X-Openstack-Request-Id"
 
 // publicHandler wraps a handler that needs no authentication.
 func (s *Server) publicHandler(route string, fn handlerFunc) fasthttp.RequestHandler {
-	if s.cfg.OnRoute != nil {
-		s.cfg.OnRoute(route)
-	}
+	s.cfg.Observer.RouteAdded(route)
 	return func(http *fasthttp.RequestCtx) { s.serveRequest(http, route, fn) }
 }
 
@@ -107,7 +105,6 @@ func (r *request) recordRequest(size int64) {
 		return
 	}
 	r.endAudit()
-	r.server.cfg.Observe(r.route, r.http.Response.StatusCode(), time.Since(r.start))
 	r.reportAnswer()
 	entry := r.newAccessLogEntry()
 	entry.transfer = end

@@ -32,7 +32,7 @@ func TestFirstByteIncludesWaitForRedirect(t *testing.T) {
 	const delay = 200 * time.Millisecond
 	waits := make(chan time.Duration, 10)
 	n := newNode(t, func(c *Config) {
-		c.OnFirstByte = func(d time.Duration) { waits <- d }
+		c.Observer = channelObserver{waits: waits}
 		c.StartTrace = func(ctx context.Context, _ string, h func(string) string) (context.Context, func([]slog.Attr)) {
 			if h("X-Forwarded-For") != "" {
 				time.Sleep(delay)

@@ -26,7 +26,7 @@ type responseStream struct {
 	once       sync.Once
 	stopWatch  func() // ends the checks for a disconnect
 	logEntry   accessLogEntry
-	download   notifications.Download // for Config.OnDownload; empty for other documents
+	download   notifications.Download // for the Observer; empty for other documents
 	transfer   *transfer              // nil for other documents
 	redirected bool                   // a node has redirected the client to this one
 	err        error                  // reason why the client did not get the whole body
@@ -86,9 +86,9 @@ func (d *responseStream) Close() error {
 		}
 		d.logEntry.transfer.afterBody(d, d.logEntry.level >= slog.LevelWarn)
 		d.logEntry.write(d.out.Sent.Load(), d.err)
-		if report := d.server.cfg.OnDownload; report != nil && d.download.ImageID != "" {
+		if d.download.ImageID != "" {
 			d.download.Bytes, d.download.Complete = d.delivered.Load(), d.err == nil
-			report(d.download)
+			d.server.cfg.Observer.DownloadEnded(d.download)
 		}
 		d.server.running.Done()
 	})

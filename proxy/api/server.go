@@ -127,8 +127,7 @@ type Config struct {
 	// HostReports gets the reports in the requests of compute hosts for holds. It may be nil.
 	HostReports *hostreport.Table
 
-	History    *history.Log                 // may be nil
-	OnDownload func(notifications.Download) // called after each response with image data; may be nil
+	History *history.Log // may be nil
 	// Audit receives each request to the API twice: after its authentication, and before its
 	// response is sent. It must not block. nil: requests are not audited.
 	Audit func(notifications.AuditedRequest)
@@ -152,20 +151,13 @@ type Config struct {
 	// Direct chooses the nodes to which downloads are redirected. nil: this server sends all data itself.
 	Direct *direct.Service
 
-	Links  func() links.Options     // returns the current keys and limits; nil: there are no links
-	OnLink func(notifications.Link) // called for each link that the server makes; may be nil
+	Links func() links.Options // returns the current keys and limits; nil: there are no links
 	// Compression compresses downloads. nil: no download is compressed.
 	Compression *compression.Service
 	// Uploads has the compressed uploads. nil: the node knows only its own ones.
 	Uploads *compression.Uploads
 
-	Observe func(route string, code int, took time.Duration) // records metrics; may be nil
-	// New calls OnRoute for each route. The wait of a download includes that for its redirect. All three may be nil.
-	OnRoute     func(route string)
-	OnAnswer    func(route string, hasFailed bool)
-	OnFirstByte func(waited time.Duration)
-	// OnReusedBlocks gets the size of the blocks of disks that are sent without a read of the cache. It may be nil.
-	OnReusedBlocks func(bytes int64)
+	Observer Observer // may be nil
 	// StartTrace begins the trace of a request. header returns a header of the request. The
 	// returned context is valid for the request and for its response. end receives the attributes
 	// of the access log entry after the last byte was sent. nil: requests are not traced.
@@ -215,8 +207,8 @@ func New(c Config) (*Server, error) {
 		return nil, errors.New("proxy: Images, Metadefs, Caches, Stores and the operations, or Upstream must be set")
 	}
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
-	if c.Observe == nil {
-		c.Observe = func(string, int, time.Duration) {}
+	if c.Observer == nil {
+		c.Observer = noObserver{}
 	}
 	if c.Properties == nil {
 		var err error
@@ -236,7 +228,7 @@ func New(c Config) (*Server, error) {
 	}
 	lists := cmp.Or(c.MaxLists, 4)
 	s := &Server{cfg: c, lists: pause.NewSlots(lists, max(1, lists-1)), jsonMemory: memoryLimiter{projects: map[string]*projectMemory{}}, partedUploads: newPartedUploads(), disks: rawdisk.NewCache()}
-	s.disks.OnReuse = c.OnReusedBlocks
+	s.disks.OnReuse = c.Observer.BlocksReused
 	s.bodies = clientconn.NewBodies(clientconn.PauseLimits{
 		PauseAfter: c.StallTimeout, MinRate: int64(c.MinRate),
 		MaxPause: cmp.Or(c.PauseTimeout, c.StallTimeout), MaxPaused: cmp.Or(c.MaxPaused, 1000),

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -103,25 +102,6 @@ func (m *metrics) addFixedSeries() {
 		m.overQuota.WithLabelValues(string(limit))
 	}
 }
-
-func (m *metrics) addRoute(route string) {
-	m.requests.WithLabelValues(route, "answered")
-	m.requests.WithLabelValues(route, "failed")
-}
-
-func (m *metrics) observeRequest(route string, code int, took time.Duration) {
-	m.http.WithLabelValues(route, strconv.Itoa(code)).Observe(took.Seconds())
-}
-
-func (m *metrics) countAnswer(route string, hasFailed bool) {
-	result := "answered"
-	if hasFailed {
-		result = "failed"
-	}
-	m.requests.WithLabelValues(route, result).Inc()
-}
-
-func (m *metrics) observeFirstByte(waited time.Duration) { m.firstByte.Observe(waited.Seconds()) }
 
 func (m *metrics) observeQuery(op string, d time.Duration) {
 	m.queries.WithLabelValues(op).Observe(d.Seconds())

@@ -61,7 +61,7 @@ func TestCountersExistBeforeTheirFirstEvent(t *testing.T) {
 		`glimpse_over_quota_total{limit="user_storage_quota"} 0`, "glimpse_cache_refetched_bytes_total 0")
 	n.user().expect(200, "GET", n.user().upload("", "data")+"/file", "")
 	n.user().expect(404, "GET", "/v2/images/unknown/file", "")
-	n.metrics.countAnswer("GET /v2/images/{id}/file", true)
+	apiObserver{metrics: n.metrics}.Answered("GET /v2/images/{id}/file", true)
 	expect(fmt.Sprintf(downloads, "failed", 1), fmt.Sprintf(downloads, "answered", 2))
 	expect("glimpse_first_byte_seconds_count 1")
 }

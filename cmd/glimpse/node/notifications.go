@@ -78,22 +78,6 @@ func newNotifier(c config.Config, targets []notifications.Target, events registr
 	return n
 }
 
-// onDownload returns the function that receives finished downloads, or nil.
-func (n notifier) onDownload() func(notifications.Download) {
-	if n.downloads == nil {
-		return nil
-	}
-	return func(d notifications.Download) { n.downloads.Add(d) }
-}
-
-// onLink returns the function that receives the links that the node makes, or nil.
-func (n notifier) onLink() func(notifications.Link) {
-	if n.downloads == nil {
-		return nil
-	}
-	return func(l notifications.Link) { n.downloads.Add(l) }
-}
-
 // register adds the delivery of events to r. run delivers them until ctx ends.
 func (n notifier) register(ctx context.Context, r *periodic.Runner) (run func()) {
 	if n.downloads == nil {

@@ -49,14 +49,13 @@ func (n *Node) newAPIConfig(ctx context.Context, auth identity.Authenticator) (a
 		TrustedProxies: trustedProxies(c), Direct: n.openDirect(), Compression: n.compression.Service,
 		Uploads:      n.openUploads(),
 		Audit:        n.notifier.onRequest(c.Notifications.Audit, n.health.keystone, n.log),
-		OutOfService: n.health.outOfService, StandsAside: n.aside.check, OnDownload: n.notifier.onDownload(),
+		OutOfService: n.health.outOfService, StandsAside: n.aside.check,
 		LeavesBalancer: n.aside.leavesBalancer, HostReports: &n.hostReports, Catalog: catalogOf(auth),
 		History: n.activity.History, NodeID: n.id, Nodes: nodeLister(n.cluster, c, n.id),
 		//mutate:replace TestLinksFollowReloadedKeys n.reloader.latest.Load() => n.config
-		Links: func() links.Options { return n.reloader.latest.Load().Links }, OnLink: n.notifier.onLink(),
+		Links:      func() links.Options { return n.reloader.latest.Load().Links },
 		StartTrace: n.tracer.StartRequest(),
-		Observe:    n.metrics.observeRequest, OnRoute: n.metrics.addRoute, OnAnswer: n.metrics.countAnswer,
-		OnFirstByte: n.metrics.observeFirstByte, OnReusedBlocks: n.cache.CountSentFromMemory,
+		Observer:   apiObserver{metrics: n.metrics, cache: n.cache, events: n.notifier.downloads},
 	}, nil
 }
 

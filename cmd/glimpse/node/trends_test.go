@@ -11,9 +11,10 @@ func TestStatusJudgesTheCountersOfAlerts(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, discardLog())
 	for _, seconds := range []time.Duration{1, 2, 3} {
-		n.metrics.observeFirstByte(seconds * time.Second)
-		n.metrics.countAnswer("GET /v2/tasks", seconds == 3)
-		n.metrics.countAnswer("/healthcheck", true)
+		observer := apiObserver{metrics: n.metrics}
+		observer.FirstByte(seconds * time.Second)
+		observer.Answered("GET /v2/tasks", seconds == 3)
+		observer.Answered("/healthcheck", true)
 	}
 	for c, want := range map[diagnosis.Counter]diagnosis.Count{
 		{Kind: diagnosis.SlowDownloads, Subject: "2s"}:           {Bad: 1, All: 3},
