@@ -244,5 +244,7 @@ func (c *caller) withReadableProperties(m image.Image) image.Image {
 
 // filtersHiddenProperty reports whether a condition of a list would reveal a property. The list is then empty.
 func (c *caller) filtersHiddenProperty(q registry.Query) bool {
-	return slices.ContainsFunc(q.Equals, func(f registry.FieldFilter) bool { return f.Property && !c.mayReadProperty(f.Field) })
+	return slices.ContainsFunc(q.Equals, func(f registry.FieldFilter) bool {
+		return f.Property && !c.mayReadProperty(f.Field)
+	})
 }

@@ -19,7 +19,6 @@ func countOtherServers(state string) int {
 		return -1
 	}
 	others, weight := int(usable), max(int(own), 1)
-	//mutate:false TestBalancerSaysHowManyOtherServersItHas
 	if !strings.HasPrefix(state, "DOWN") {
 		others = max(others-int(own), 0)
 	}

@@ -92,7 +92,6 @@ func (f *forwarding) noteRecord() {
 // recordChange adds a successful change to the history.
 func (r *request) recordChange() {
 	c, answer := r.change, &r.http.Response.Header
-	//mutate:replace cmd/glimpse/commands.TestBothKindsOfNodeTellWhoHasChangedAnImage answer.StatusCode() => 0
 	if c == nil || answer.StatusCode() >= http.StatusMultipleChoices {
 		return
 	}

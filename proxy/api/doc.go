@@ -5,9 +5,12 @@
 // or package operations for image data. It returns errors of image.Errorf, and errors.go maps their kinds to statuses. A limit
 // that ends by itself has the kind Unavailable: 503 with Retry-After, and a warning in the log.
 //
+// The type request has what all routes need, and its caller decides about permissions. A handler with several steps
+// keeps their values in a type of its own, which holds the request: download, upload, patch, listing, linkRequest,
+// importRequest, stageCall and forwarding. The Observer gets the events for metrics and notifications.
+//
 // Where to begin reading:
-//   - downloads: downloadImage. A range request passes from there to operations.Data.Open and the cache.
-//     cluster/routing.Router then selects the node that has the data. One glimpse pull sends several range requests in parallel.
+//   - downloads: download.go, from top to bottom. One glimpse pull sends several range requests in parallel.
 //   - downloads in front of another Image service: downloadFromUpstream.
 //   - uploads: uploadImage. checkUpload refuses invalid uploads before the client sends the body.
 //   - image import: importImage. Package importing does the work in a task.

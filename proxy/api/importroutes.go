@@ -22,8 +22,8 @@ func importMethods(c Config) []string {
 	return names
 }
 
-// importOrder is a request that starts an import, by the import API or as a task.
-type importOrder struct {
+// importRequest is a request that starts an import, by the import API or as a task.
+type importRequest struct {
 	request *request
 	job     importing.Request
 }
@@ -34,28 +34,28 @@ func importImage(r *request) error {
 	if err != nil {
 		return err
 	}
-	o := importOrder{request: r}
-	if err := o.parse(body); err != nil {
+	imp := importRequest{request: r}
+	if err := imp.parse(body); err != nil {
 		return err
 	}
-	if err := o.loadImage(); err != nil {
+	if err := imp.loadImage(); err != nil {
 		return err
 	}
-	if o.job.Method == importing.GlanceDirect {
-		address, err := r.server.cfg.Import.StageHost(r.ctx, o.job.Image)
+	if imp.job.Method == importing.GlanceDirect {
+		address, err := r.server.cfg.Import.StageHost(r.ctx, imp.job.Image)
 		if err != nil {
 			return err
 		}
 		if address != "" {
 			call := stageCall{request: r, address: address}
-			if !call.forward(o.job.Image, body) {
+			if !call.forward(imp.job.Image, body) {
 				return errNotForwarded
 			}
 			return call.respond()
 		}
 	}
-	o.job.IgnoresTask = true
-	if _, err := o.start(); err != nil {
+	imp.job.IgnoresTask = true
+	if _, err := imp.start(); err != nil {
 		return err
 	}
 	return r.respondEmpty(fasthttp.StatusAccepted)
@@ -63,36 +63,36 @@ func importImage(r *request) error {
 
 // loadImage reads the image of the path if the caller may import data with the method. If it also has the
 // wrong status, Glance reports only that. Else the status is checked later: this record may come from a cache.
-func (o *importOrder) loadImage() error {
-	r := o.request
+func (imp *importRequest) loadImage() error {
+	r := imp.request
 	m, err := r.loadVisibleImage()
 	if err != nil {
 		return err
 	}
-	if o.job.Method == importing.CopyImage {
+	if imp.job.Method == importing.CopyImage {
 		err = r.caller.authorize("copy_image", m)
 	} else if err = r.caller.authorize("modify_image", m); err == nil {
 		err = r.caller.checkOwner(m)
 	}
 	if err != nil {
-		return cmp.Or(importing.CheckImage(m, o.job.Method), err)
+		return cmp.Or(importing.CheckImage(m, imp.job.Method), err)
 	}
-	o.job.Image = m
+	imp.job.Image = m
 	return nil
 }
 
-func (o *importOrder) start() (registry.Task, error) {
-	r := o.request
-	o.job.Caller = importing.Caller{
+func (imp *importRequest) start() (registry.Task, error) {
+	r := imp.request
+	imp.job.Caller = importing.Caller{
 		UserID: r.caller.UserID, ProjectID: r.caller.ProjectID, Roles: r.caller.Roles,
 		RequestID: r.id, Token: image.Secret(r.header("X-Auth-Token")),
 	}
-	return r.server.cfg.Import.Import(r.ctx, o.job)
+	return r.server.cfg.Import.Import(r.ctx, imp.job)
 }
 
 // parse converts the body of an import request.
-func (o *importOrder) parse(body map[string]any) (err error) {
-	q := &o.job
+func (imp *importRequest) parse(body map[string]any) (err error) {
+	q := &imp.job
 	method, ok := body["method"].(map[string]any)
 	if !ok {
 		return image.Errorf(image.Invalid, "Import request requires a 'method' field.")
@@ -101,7 +101,7 @@ func (o *importOrder) parse(body map[string]any) (err error) {
 	if !ok {
 		return image.Errorf(image.Invalid, "Import request requires a 'name' field.")
 	}
-	if !slices.Contains(o.request.server.documents.importMethods, name) {
+	if !slices.Contains(imp.request.server.documents.importMethods, name) {
 		return image.Errorf(image.Invalid, "Unknown import method name '%s'.", truncate(name))
 	}
 	q.Method, q.MustSucceed = importing.Method(name), true
@@ -122,20 +122,20 @@ func (o *importOrder) parse(body map[string]any) (err error) {
 			}
 		}
 	}
-	return o.parseStores(body)
+	return imp.parseStores(body)
 }
 
 // parseStores reads the target stores of an import from the body and the header.
-func (o *importOrder) parseStores(body map[string]any) error {
-	q := &o.job
-	if !o.request.server.isMultiStore() {
+func (imp *importRequest) parseStores(body map[string]any) error {
+	q := &imp.job
+	if !imp.request.server.isMultiStore() {
 		q.AllStores = false // as in Glance, the stores have no effect
 		if !q.MustSucceed {
 			return image.Errorf(image.Invalid, "All_stores_must_succeed can only be set at a site with several stores.")
 		}
 		return nil
 	}
-	header := o.request.header("X-Image-Meta-Store")
+	header := imp.request.header("X-Image-Meta-Store")
 	v, inBody := body["stores"]
 	switch {
 	case q.AllStores && (inBody || header != ""):

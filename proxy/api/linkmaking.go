@@ -21,8 +21,8 @@ const defaultLinkLifetime = time.Hour
 
 var errLinksOff = image.Errorf(image.Conflict, "This service makes no links, because its configuration has no links.keys.")
 
-// linkOrder is a request that makes a link.
-type linkOrder struct {
+// linkRequest is a request that makes a link.
+type linkRequest struct {
 	request *request
 	image   image.Image // set by load
 	grant   links.Grant // set by newGrant
@@ -38,7 +38,7 @@ func getTempURL(r *request) error {
 	if err != nil {
 		return err
 	}
-	l := linkOrder{request: r}
+	l := linkRequest{request: r}
 	//mutate:replace TestSettingsDecideAboutLinks "download_from_store", =>
 	//mutate:replace TestSettingsDecideAboutLinks , "download_image" =>
 	if err := l.load("download_from_store", "download_image"); err != nil {
@@ -66,7 +66,7 @@ func getTempURL(r *request) error {
 
 // getLink makes a link for another machine and a longer time. So the link has the address of the service, not of a node.
 func getLink(r *request) error {
-	l := linkOrder{request: r}
+	l := linkRequest{request: r}
 	//mutate:replace TestSettingsDecideAboutLinks "download_image" =>
 	if err := l.load("download_image"); err != nil {
 		return err
@@ -109,7 +109,7 @@ func getLink(r *request) error {
 	return l.respond("", link)
 }
 
-func (l *linkOrder) option(name string) (bool, error) {
+func (l *linkRequest) option(name string) (bool, error) {
 	query := l.request.http.QueryArgs()
 	if !query.Has(name) {
 		return false, nil
@@ -121,7 +121,7 @@ func (l *linkOrder) option(name string) (bool, error) {
 	return value, nil
 }
 
-func (l *linkOrder) requestedLifetime(longest time.Duration) (time.Duration, error) {
+func (l *linkRequest) requestedLifetime(longest time.Duration) (time.Duration, error) {
 	query := l.request.http.QueryArgs()
 	if !query.Has("expires_in") {
 		//mutate:replace TestLinkIsSignedForItsLifetime , longest =>
@@ -137,7 +137,7 @@ func (l *linkOrder) requestedLifetime(longest time.Duration) (time.Duration, err
 
 // load reads the image of the path if the caller may make a link to it. The user's own token must pass the rules.
 // The roles of a service token count only for generate_image_temp_url, so a service gets no images that its user can't have.
-func (l *linkOrder) load(rules ...string) error {
+func (l *linkRequest) load(rules ...string) error {
 	r := l.request
 	//mutate:replace TestNoRouteRevealsPrivateImageOfAnotherProject r.loadVisibleImage() => r.loadAnyImage(r.server.cfg.Images.Get)
 	m, err := r.loadVisibleImage()
@@ -168,7 +168,7 @@ func (l *linkOrder) load(rules ...string) error {
 
 // newGrant uses the rights of an admin only if the link needs them. So an admin's link to a public image ends when the
 // owner makes the image private.
-func (l *linkOrder) newGrant(lifetime time.Duration) error {
+func (l *linkRequest) newGrant(lifetime time.Duration) error {
 	r, m := l.request, l.image
 	withoutAdmin := request{server: r.server, ctx: r.ctx, caller: caller{Identity: r.caller.Identity}}
 	visible, err := withoutAdmin.canSeeImage(m)
@@ -184,12 +184,12 @@ func (l *linkOrder) newGrant(lifetime time.Duration) error {
 var fileExtension = regexp.MustCompile(`^[a-z0-9]{1,16}$`)
 
 // target returns the path and the query of a link.
-func (l *linkOrder) target(options links.Options) string {
+func (l *linkRequest) target(options links.Options) string {
 	return linkPrefix + l.image.ID + "/" + l.fileName() + "?" + links.Parameter + "=" + options.Sign(l.grant)
 }
 
 // fileName is for programs that choose the format by the name.
-func (l *linkOrder) fileName() string {
+func (l *linkRequest) fileName() string {
 	name := "image"
 	if l.grant.Raw {
 		name += ".raw"
@@ -199,7 +199,7 @@ func (l *linkOrder) fileName() string {
 	return name
 }
 
-func (l *linkOrder) respond(store, link string) error {
+func (l *linkRequest) respond(store, link string) error {
 	r, m, g := l.request, l.image, l.grant
 	expires := time.Unix(g.Expires, 0).UTC()
 	r.server.cfg.Observer.LinkMade(notifications.Link{

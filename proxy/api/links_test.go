@@ -222,10 +222,11 @@ func TestNodeRefusesExpiredLinks(t *testing.T) {
 	testkit.Must(t, err)
 	for left, want := range map[time.Duration][]int{time.Hour: {200, 200, 200}, -time.Second: {403, 403, 401}} {
 		expires := time.Now().Add(left).Unix()
-		file := links.Grant{ImageID: id, Created: m.CreatedAt.Unix(), Expires: expires, Project: "p"}
+		file := linkRequest{image: m}
+		file.grant = links.Grant{ImageID: id, Created: m.CreatedAt.Unix(), Expires: expires, Project: "p"}
 		disk := file
-		disk.Raw = true
-		for i, link := range []string{linkTarget(linkOptions, m, file), linkTarget(linkOptions, m, disk), swiftURLUntil(id, expires)} {
+		disk.grant.Raw = true
+		for i, link := range []string{file.target(linkOptions), disk.target(linkOptions), swiftURLUntil(id, expires)} {
 			for _, method := range []string{"GET", "HEAD"} {
 				if r := n.request("", method, link, ""); r.code != want[i] {
 					t.Errorf("%s %s, %v before its end: %d", method, link, left, r.code)

@@ -102,13 +102,13 @@ func (p *patch) changesLocations() bool {
 // statNewLocations first applies the patch to a copy of the image: an invalid patch causes no requests to other
 // servers. It then reads the size of the data at each new location.
 func (p *patch) statNewLocations(m image.Image) error {
-	dryRun := m.Clone()
+	r, dryRun := p.request, m.Clone()
 	if err := p.apply(&dryRun); err != nil {
 		return err
 	}
 	p.foundPlaces = map[string]operations.NewLocation{}
 	for _, place := range p.newPlaces {
-		found, err := p.request.server.cfg.Locations.DetermineSize(p.request.ctx, place, m, p.request.caller.mayUseAnyLocation(m))
+		found, err := r.server.cfg.Locations.DetermineSize(r.ctx, place, m, r.caller.mayUseAnyLocation(m))
 		if err != nil {
 			return err
 		}

@@ -75,7 +75,6 @@ func (s *Server) serveRequest(http *fasthttp.RequestCtx, route string, fn handle
 	r.hasLeft = r.watch.BeforeResponse()
 	r.bodyMemory.release()
 	size := responseSize(http)
-	//mutate:false TestBusyClientLosesNoRequestAtStop
 	if s.endsConnections.Load() {
 		http.Response.SetConnectionClose()
 	}

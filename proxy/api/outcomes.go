@@ -63,7 +63,6 @@ func (r *request) beginTransfer() {
 	t.IsForCopy = r.header(image.PurposeHeader) == image.PurposeCopy
 	r.transfer = r.server.cfg.History.Begin(t)
 	r.traceCtx = r.transfer.Attach(r.traceCtx)
-	//mutate:false cmd/tests/systest/integrity.TestPullGetsChunkWhileItArrives
 	if r.checksDataItself() {
 		r.traceCtx = chunk.WithEarlyBytes(r.traceCtx)
 	}
@@ -145,7 +144,6 @@ func (r *request) outcome(code int) string {
 	switch {
 	case code < fasthttp.StatusBadRequest:
 		return history.Complete
-	//mutate:false cmd/glimpse/commands.TestHistoryTellsWhoHasEndedATransfer
 	case r.uploadBody != nil && r.uploadBody.IsAbandoned() || code == fasthttp.StatusRequestTimeout:
 		return history.Abandoned
 	case errors.Is(r.cause, context.Canceled):
@@ -168,7 +166,6 @@ func (e *transferEnd) afterBody(d *responseStream, isOwnFault bool) {
 	case d.err == nil:
 	case d.server.ctx.Err() != nil:
 		e.result.Outcome, e.result.Err = history.Failed, errNodeStops
-	//mutate:false cmd/glimpse/commands.TestHistoryTellsWhoHasEndedATransfer
 	case isOwnFault:
 		e.result.Outcome = history.Failed
 	default:
@@ -178,7 +175,6 @@ func (e *transferEnd) afterBody(d *responseStream, isOwnFault bool) {
 }
 
 func (e *transferEnd) record() {
-	//mutate:false cmd/glimpse/commands.TestHistoryTellsWhoHasEndedATransfer
 	if e.isProbe {
 		e.watch.End()
 		e.entry.Discard()

@@ -62,7 +62,8 @@ func (p *patch) read() error {
 	media := p.request.mediaType()
 	if media != jsonpatch.MediaTypeV21 && media != jsonpatch.MediaTypeV20 {
 		p.request.http.Response.Header.Set("Accept-Patch", jsonpatch.MediaTypeV20+", "+jsonpatch.MediaTypeV21)
-		return image.Errorf(image.Unsupported, "The Content-Type must be %s or %s.", jsonpatch.MediaTypeV21, jsonpatch.MediaTypeV20)
+		return image.Errorf(image.Unsupported, "The Content-Type must be %s or %s.",
+			jsonpatch.MediaTypeV21, jsonpatch.MediaTypeV20)
 	}
 	document, err := p.request.readJSON()
 	if err != nil {

@@ -28,7 +28,6 @@ func (r *request) wasRedirected() bool { return r.http.QueryArgs().Has(ticketPar
 // it only for a permitted download that would begin now, so that errors never take a detour.
 func (d *download) redirectDownload() (redirected bool) {
 	r := d.request
-	//mutate:false cmd/tests/systest/cluster.TestDownloadsGoPastLoadBalancer
 	if r.wasRedirected() { // at most one redirect, also if the address of this node leads through a proxy
 		return false
 	}
@@ -144,7 +143,6 @@ var padding = strings.Repeat("0", direct.ProofBytes)
 // watchResponse reports whether the response reaches a redirected client. Call it before the first byte is written.
 func watchResponse(http *fasthttp.RequestCtx, delivered direct.Delivery) {
 	repeats := direct.Repeats(string(http.UserAgent()))
-	//mutate:false cmd/glimpse/node.TestLostLargePacketsFailNoDownloadOfNova
 	if repeats {
 		http.Response.Header.Set("X-Glimpse-Padding", padding)
 	}
@@ -183,8 +181,6 @@ func (s *Server) noteFailedHandshake(conn net.Conn) {
 	e, _ := errors.AsType[*net.OpError](err)
 	alert := e != nil && (e.Op == "remote error" || e.Op == "local error")
 	timedOut := e != nil && e.Timeout() || errors.Is(err, net.ErrClosed) // see MakeRoom
-	//mutate:true TestOnlyRefusalOfCertificateWithdrawsTarget
-	//mutate:false TestOnlyRefusalOfCertificateWithdrawsTarget
 	if alert || err != nil && !timedOut && secure.ConnectionState().Version != 0 {
 		s.cfg.Direct.HandshakeFailed(from, alert)
 	}

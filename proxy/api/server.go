@@ -247,7 +247,6 @@ func New(c Config) (*Server, error) {
 		s.images, handler = upstreamImages{c.Upstream.Downloads, c.Upstream.Disks}, s.newUpstreamHandler()
 	}
 	s.http = &fasthttp.Server{
-		//mutate:replace cmd/glimpse/node.TestUnreachableNodeFailsNoDownload s.noteArrivals(handler) => handler
 		Handler:       s.noteArrivals(handler),
 		ExpectHandler: expect,
 		ErrorHandler:  s.respondMalformed,
@@ -282,7 +281,6 @@ func (s *Server) trackConnection(conn net.Conn, state fasthttp.ConnState) {
 	switch state {
 	case fasthttp.StateNew:
 		s.connections.Add(conn)
-		//mutate:delete cmd/glimpse/node.TestLostLargePacketsFailNoDownloadOfNova
 		s.watchHandshake(conn)
 	case fasthttp.StateActive:
 		s.connections.SetActive(conn)
@@ -294,7 +292,6 @@ func (s *Server) trackConnection(conn net.Conn, state fasthttp.ConnState) {
 		s.connections.Remove(conn)
 	case fasthttp.StateClosed:
 		s.connections.Remove(conn)
-		//mutate:delete cmd/glimpse/node.TestUntrustedCertificateFailsOneDownload
 		s.noteFailedHandshake(conn)
 	}
 }

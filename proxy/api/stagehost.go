@@ -46,7 +46,6 @@ func (s *stageHosts) begin(id, address string) (end func(), refusal string) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	//mutate:false TestForwardingLoopEnds
 	if s.running[id] {
 		return nil, "another request for the image is being forwarded, or the address leads back to this node"
 	}

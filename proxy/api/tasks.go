@@ -207,25 +207,25 @@ func createTask(r *request) error {
 	if r.server.cfg.Import == nil {
 		return errNoTasks
 	}
-	o := importOrder{request: r}
+	imp := importRequest{request: r}
 	switch body["type"] {
 	case registry.TaskImport:
-		return o.createNewImageTask(body["input"])
+		return imp.createNewImageTask(body["input"])
 	case registry.TaskImageImport:
-		return o.createImageTask(body["input"])
+		return imp.createImageTask(body["input"])
 	case registry.TaskLocation:
 		return image.Errorf(image.Invalid, "Create this task with POST /v2/images/{image_id}/locations.")
 	}
 	return invalidValue("type", "import or api_image_import")
 }
 
-func (o *importOrder) respondTask(t registry.Task) error {
-	o.request.setLocation(o.request.publicEndpoint() + "/v2/tasks/" + t.ID)
-	return o.request.respondJSON(fasthttp.StatusCreated, task(t))
+func (imp *importRequest) respondTask(t registry.Task) error {
+	imp.request.setLocation(imp.request.publicEndpoint() + "/v2/tasks/" + t.ID)
+	return imp.request.respondJSON(fasthttp.StatusCreated, task(t))
 }
 
 // createImageTask does the same as importImage. The input has the form in which tasks show it.
-func (o *importOrder) createImageTask(v any) error {
+func (imp *importRequest) createImageTask(v any) error {
 	input, _ := v.(map[string]any)
 	body, ok := input["import_req"].(map[string]any)
 	if !ok {
@@ -238,49 +238,49 @@ func (o *importOrder) createImageTask(v any) error {
 	if stores, ok := input["backend"]; ok && body["all_stores"] != true {
 		body["stores"] = stores
 	}
-	if err := o.parse(body); err != nil {
+	if err := imp.parse(body); err != nil {
 		return err
 	}
-	o.request.http.SetUserValue("id", url.PathEscape(id))
-	if err := o.loadImage(); err != nil {
+	imp.request.http.SetUserValue("id", url.PathEscape(id))
+	if err := imp.loadImage(); err != nil {
 		return err
 	}
-	t, err := o.start()
+	t, err := imp.start()
 	if err == nil && t.ID == "" {
 		err = image.Errorf(image.Conflict, "All stores have the image already.")
 	}
 	if err != nil {
 		return err
 	}
-	return o.respondTask(t)
+	return imp.respondTask(t)
 }
 
-func (o *importOrder) createNewImageTask(input any) error {
-	r := o.request
-	m, from, err := o.parseTaskInput(input)
+func (imp *importRequest) createNewImageTask(input any) error {
+	r := imp.request
+	m, from, err := imp.parseTaskInput(input)
 	if err != nil {
 		return err
 	}
 	if m, err = r.server.cfg.Images.Create(r.ctx, m); err != nil {
 		return err
 	}
-	o.job = importing.Request{
+	imp.job = importing.Request{
 		Image: m, Method: importing.WebDownload, URI: from, TaskType: registry.TaskImport, MustSucceed: true,
 	}
-	t, err := o.start()
+	t, err := imp.start()
 	if err != nil {
-		o.removeNewImage()
+		imp.removeNewImage()
 		return err
 	}
 	if r.server.cfg.History.IsOn() {
 		r.change = &change{action: "create"}
 		r.change.noteRecord(m)
 	}
-	return o.respondTask(t)
+	return imp.respondTask(t)
 }
 
 // parseTaskInput returns the image and the URL of its data. The names of the fields are those of Glance.
-func (o *importOrder) parseTaskInput(v any) (m image.Image, from string, err error) {
+func (imp *importRequest) parseTaskInput(v any) (m image.Image, from string, err error) {
 	input, ok := v.(map[string]any)
 	if !ok {
 		return m, "", invalidValue("input", "an object")
@@ -302,13 +302,13 @@ func (o *importOrder) parseTaskInput(v any) (m image.Image, from string, err err
 			properties[name] = value
 		}
 	}
-	m, err = o.request.parseNewImage(properties)
+	m, err = imp.request.parseNewImage(properties)
 	return m, from, err
 }
 
 // removeNewImage deletes an image after its import could not start.
-func (o *importOrder) removeNewImage() {
-	r, m := o.request, o.job.Image
+func (imp *importRequest) removeNewImage() {
+	r, m := imp.request, imp.job.Image
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), 10*time.Second)
 	defer cancel()
 	if err := r.server.cfg.Deleter.Delete(ctx, m); err != nil {

@@ -66,7 +66,8 @@ func (u *upload) checkImageData(rule string) (err error) {
 		return err
 	}
 	if m := u.image; m.Status != image.Queued {
-		return image.Errorf(image.Conflict, "Image %s is in status '%s': data can be uploaded to a queued image only.", m.ID, m.Status)
+		return image.Errorf(image.Conflict, "Image %s is in status '%s': data can be uploaded to a queued image only.",
+			m.ID, m.Status)
 	}
 	if err := r.caller.checkOwner(u.image); err != nil {
 		return err

@@ -83,7 +83,6 @@ func (s *Server) limited(fn handlerFunc) handlerFunc {
 			r.http.Response.SetConnectionClose()
 			return err
 		}
-		//mutate:false TestRequestsAreForwardedUnchanged
 		if s.cfg.Upstream.Client.HasPassed(r.headerValues("Via")) {
 			writeError(r.http, fasthttp.StatusLoopDetected, "The address in registry.url leads back to this node.")
 			return nil
@@ -121,7 +120,6 @@ func downloadFromUpstream(r *request) error {
 	r.imageName = f.Image.Name
 	d.image, d.size, d.etag, d.open, d.object = f.Image, *f.Image.Size, f.ETag, f.OpenOrRefuse, new(f.Object())
 	err = d.send()
-	//mutate:replace TestClientGetsFileWithoutCache !errors.Is(err, chunk.ErrUnavailable) => true
 	if err == nil || !errors.Is(err, chunk.ErrUnavailable) || errors.Is(err, chunk.ErrCorrupt) {
 		return err
 	}

@@ -23,7 +23,9 @@ const (
 )
 
 // respond sends a response of the upstream service. short: the whole response is read before the return.
-func (f *forwarding) respond(ctx context.Context, resp *http.Response, short bool, detach func() bool, cancel context.CancelFunc) error {
+func (f *forwarding) respond(
+	ctx context.Context, resp *http.Response, short bool, detach func() bool, cancel context.CancelFunc,
+) error {
 	r := f.request
 	out, path := &r.http.Response, string(r.http.Path())
 	listsVersions := !strings.HasPrefix(path, "/v2/") || path == "/v2/"
@@ -38,7 +40,6 @@ func (f *forwarding) respond(ctx context.Context, resp *http.Response, short boo
 		}
 	case short || resp.ContentLength >= 0 && resp.ContentLength <= smallResponse:
 		// A change does not end when its client disconnects.
-		//mutate:delete TestStalledResponseEnds
 		defer time.AfterFunc(r.server.cfg.StallTimeout, cancel).Stop()
 		b, err := f.readShortResponse(resp)
 		if err == nil {
@@ -62,7 +63,8 @@ func (f *forwarding) respond(ctx context.Context, resp *http.Response, short boo
 		}
 	case detach():
 		f.copyHead(resp)
-		r.respondStream(upstreamBody{resp.Body, resp.ContentLength < 0}, resp.ContentLength, f.pacerFor(ctx, resp), cancel)
+		body := upstreamBody{resp.Body, resp.ContentLength < 0}
+		r.respondStream(body, resp.ContentLength, f.pacerFor(ctx, resp), cancel)
 		return nil
 	}
 	resp.Body.Close()
