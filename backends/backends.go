@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/registry/base/secret"
 )
 
 // Errors that every driver returns, wrapped with details. Their texts hold neither credentials nor location URLs.
@@ -71,9 +70,6 @@ func (Locator) GoString() string { return "***" }
 
 // Reveal returns the URL.
 func (l Locator) Reveal() string { return l.url }
-
-// Secret is a confidential text, such as a password.
-type Secret = secret.Text
 
 // Caps lists the abilities of a driver. Calls without their ability return errors.ErrUnsupported.
 type Caps struct {

@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"slices"
 	"time"
+
+	"glimpse/registry/base/secret"
 )
 
 // ErrKept is the error of a store from KeepData for every call that would remove or replace data.
@@ -103,7 +105,7 @@ type keepingTenantStore struct {
 	tenants TenantStore
 }
 
-func (s keepingTenantStore) CreateAsUser(ctx context.Context, token Secret, key string, size int64) (Writer, error) {
+func (s keepingTenantStore) CreateAsUser(ctx context.Context, token secret.Text, key string, size int64) (Writer, error) {
 	return createNew(key, func() (Writer, error) { return s.tenants.CreateAsUser(ctx, token, key, size) })
 }
 

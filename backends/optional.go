@@ -5,6 +5,8 @@ import (
 	"errors"
 	"reflect"
 	"regexp"
+
+	"glimpse/registry/base/secret"
 )
 
 // Lister is an additional interface of stores that can list their complete objects.
@@ -64,13 +66,13 @@ func InUse(ctx context.Context, s Store, at Locator) (bool, error) {
 type TenantStore interface {
 	// CreateAsUser is Create in the account and with the rights of the token's user. If the token expires during the
 	// upload, the store continues with its own credentials.
-	CreateAsUser(ctx context.Context, token Secret, key string, size int64) (Writer, error)
+	CreateAsUser(ctx context.Context, token secret.Text, key string, size int64) (Writer, error)
 	// SetReaders sets the projects that may read an object from the store, besides its owner.
 	SetReaders(ctx context.Context, at Locator, everybody bool, projects []string) error
 }
 
 // CreateAsUser calls the TenantStore below the decorators of s. For other stores it calls Create.
-func CreateAsUser(ctx context.Context, s Store, token Secret, key string, size int64) (Writer, error) {
+func CreateAsUser(ctx context.Context, s Store, token secret.Text, key string, size int64) (Writer, error) {
 	if t, ok := As[TenantStore](s); ok && token != "" {
 		return t.CreateAsUser(ctx, token, key, size)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -60,7 +61,7 @@ type Consistency interface {
 type Locations interface {
 	// LocationURLs returns at most n URLs with one of the prefixes, the newest first. With a holder, it returns only
 	// files in the local folder of that node.
-	LocationURLs(ctx context.Context, prefixes []string, holder string, n int) ([]image.Secret, error)
+	LocationURLs(ctx context.Context, prefixes []string, holder string, n int) ([]secret.Text, error)
 	// LocationStores returns the store ids in the metadata of locations, in order. It reads at most n different
 	// texts.
 	LocationStores(ctx context.Context, n int) ([]string, error)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -47,11 +48,11 @@ type Deleter interface {
 	// deletion must wait.
 	MayDelete(ctx context.Context, at ImageLocation, everywhere bool) (bool, error)
 	// DeleteLocator deletes an object, also an unfinished one. It returns no error if there is none.
-	DeleteLocator(ctx context.Context, store string, at image.Secret) error
+	DeleteLocator(ctx context.Context, store string, at secret.Text) error
 	// DeleteForeign deletes the object of an UploadForeign, with the rights in its URL.
 	DeleteForeign(ctx context.Context, up Upload) error
 	// AbortLocator deletes only the data of unfinished objects. complete reports that the object exists.
-	AbortLocator(ctx context.Context, store string, at image.Secret) (complete bool, err error)
+	AbortLocator(ctx context.Context, store string, at secret.Text) (complete bool, err error)
 	// AbortPublicName deletes the unfinished data that one upload has written under a name. complete reports that the
 	// object with this name is that of the upload.
 	AbortPublicName(ctx context.Context, store string, name PublicName) (complete bool, err error)
@@ -148,7 +149,7 @@ func (d Disposer) removePublic(ctx context.Context, up Upload, name PublicName, 
 }
 
 // checkTwins reports whether the conditions of a permission are met for an object of the upload.
-func (d Disposer) checkTwins(ctx context.Context, up Upload, url image.Secret, may Disposal) (bool, error) {
+func (d Disposer) checkTwins(ctx context.Context, up Upload, url secret.Text, may Disposal) (bool, error) {
 	//mutate:replace proxy/images/operations.TestWaitingDeletionKeepsLastCopy |NeedsOtherCopy =>
 	if may&(HasTwin|NeedsOtherCopy) == 0 {
 		return true, nil

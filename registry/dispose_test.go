@@ -8,6 +8,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
 )
@@ -15,7 +16,7 @@ import (
 // completeDeleter is a store in which all uploads are complete.
 type completeDeleter struct{ recordingDeleter }
 
-func (*completeDeleter) AbortLocator(context.Context, string, image.Secret) (bool, error) {
+func (*completeDeleter) AbortLocator(context.Context, string, secret.Text) (bool, error) {
 	return true, nil
 }
 
@@ -25,7 +26,7 @@ func completeUpload(t *testing.T, s *sqltest.Store, id string) {
 	up := beginUpload(t, s, id, "main")
 	_, err := s.Update(t.Context(), id, func(m *image.Image) error { m.DiskFormat, m.ContainerFormat = &format, &format; return nil })
 	if err == nil {
-		_, err = s.CompleteUpload(t.Context(), up.Token, registry.Activation{Size: 1, HashAlgo: "sha512", Key: id, URL: image.Secret("file:///" + id)})
+		_, err = s.CompleteUpload(t.Context(), up.Token, registry.Activation{Size: 1, HashAlgo: "sha512", Key: id, URL: secret.Text("file:///" + id)})
 	}
 	testkit.Must(t, err)
 }

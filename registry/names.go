@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -11,7 +12,7 @@ import (
 // Until the upload is complete, Upload.Locator keeps the private name. Nodes of earlier versions clean up a failed upload by
 // deleting the object at Upload.Locator, without further checks.
 type PublicName struct {
-	URL image.Secret // "": none
+	URL secret.Text // "": none
 	// Identity distinguishes the object of the upload from other objects with this name. "": there is no data yet.
 	Identity string
 }

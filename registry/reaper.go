@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -167,7 +168,7 @@ func (p *reapPass) MayDelete(ctx context.Context, at ImageLocation, everywhere b
 }
 
 // DeleteLocator implements Deleter for one run.
-func (p *reapPass) DeleteLocator(ctx context.Context, store string, at image.Secret) error {
+func (p *reapPass) DeleteLocator(ctx context.Context, store string, at secret.Text) error {
 	return p.try(ctx, store, func(ctx context.Context) error { return p.Deleter.DeleteLocator(ctx, store, at) })
 }
 
@@ -177,7 +178,7 @@ func (p *reapPass) DeleteForeign(ctx context.Context, up Upload) error {
 }
 
 // AbortLocator implements Deleter for one run.
-func (p *reapPass) AbortLocator(ctx context.Context, store string, at image.Secret) (complete bool, err error) {
+func (p *reapPass) AbortLocator(ctx context.Context, store string, at secret.Text) (complete bool, err error) {
 	err = p.try(ctx, store, func(ctx context.Context) (err error) {
 		complete, err = p.Deleter.AbortLocator(ctx, store, at)
 		return err

@@ -13,6 +13,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
 )
@@ -20,12 +21,12 @@ import (
 // recordingDeleter records the deleted objects. Deletions in failingStore fail.
 type recordingDeleter struct {
 	registry.Deleter // these uploads have no public names
-	deleted          []image.Secret
+	deleted          []secret.Text
 	calls            int
 	failingStore     string
 }
 
-func (b *recordingDeleter) DeleteLocator(_ context.Context, store string, at image.Secret) error {
+func (b *recordingDeleter) DeleteLocator(_ context.Context, store string, at secret.Text) error {
 	b.calls++
 	if store == b.failingStore || strings.Contains(at.Reveal(), "silent") {
 		return image.Errorf(image.Unavailable, "the store is away")
@@ -45,7 +46,7 @@ func (b *recordingDeleter) DeleteForeign(ctx context.Context, up registry.Upload
 	return b.DeleteLocator(ctx, up.Store, up.Locator)
 }
 
-func (b *recordingDeleter) AbortLocator(ctx context.Context, store string, at image.Secret) (bool, error) {
+func (b *recordingDeleter) AbortLocator(ctx context.Context, store string, at secret.Text) (bool, error) {
 	return false, b.DeleteLocator(ctx, store, at)
 }
 
@@ -57,7 +58,7 @@ func beginUpload(t *testing.T, s *sqltest.Store, id, store string) registry.Uplo
 	}
 	up, err := s.BeginUpload(t.Context(), id, store, "node")
 	if err == nil {
-		err = s.SaveLocator(t.Context(), up.Token, image.Secret("file:///"+id))
+		err = s.SaveLocator(t.Context(), up.Token, secret.Text("file:///"+id))
 	}
 	testkit.Must(t, err)
 	return up
@@ -80,7 +81,7 @@ func TestReaperRemovesExpiredUpload(t *testing.T) {
 		if err != nil || rep != (registry.Report{Seen: 1, Done: 1}) {
 			t.Fatalf("%+v %v", rep, err)
 		}
-		if !slices.Equal(b.deleted, []image.Secret{"file:///a"}) {
+		if !slices.Equal(b.deleted, []secret.Text{"file:///a"}) {
 			t.Errorf("deleted: %d objects", len(b.deleted))
 		}
 		if m, err := s.Get(t.Context(), "a"); err != nil || m.Status != image.Queued {
@@ -146,7 +147,7 @@ func TestReaperSkipsObjectsThatCannotBeDeleted(t *testing.T) {
 		beginUpload(t, s, "good", "main")
 		time.Sleep(3 * time.Minute)
 		rep, err := newReaper(s, b).RunOnce(t.Context())
-		if err == nil || rep != (registry.Report{Seen: 11, Done: 1, Kept: 10}) || !slices.Equal(b.deleted, []image.Secret{"file:///good"}) {
+		if err == nil || rep != (registry.Report{Seen: 11, Done: 1, Kept: 10}) || !slices.Equal(b.deleted, []secret.Text{"file:///good"}) {
 			t.Errorf("%+v %v, %d deleted", rep, err, len(b.deleted))
 		}
 	})

@@ -9,6 +9,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
 )
@@ -94,7 +95,7 @@ func TestDoubtsBlockNoOtherDeletion(t *testing.T) {
 			s, twin := sqltest.New(t, time.Minute), image.Image{ID: "twin", Status: image.Active, Visibility: image.Private}
 			for _, id := range []string{"a", "b", "c", "d", "e", "f", "last"} {
 				testkit.Must(t, s.AbortUpload(t.Context(), beginUpload(t, s, id, "main").Token, false))
-				twin.Locations = append(twin.Locations, image.Location{URL: image.Secret("file:///moved/" + id), Status: "active"})
+				twin.Locations = append(twin.Locations, image.Location{URL: secret.Text("file:///moved/" + id), Status: "active"})
 			}
 			_, err := s.Create(t.Context(), twin)
 			testkit.Must(t, err)

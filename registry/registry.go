@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -55,8 +56,8 @@ type Upload struct {
 	Token      string // random, 32 hex digits
 	Store      string // store id
 	Node       string
-	First      bool         // true for the first upload of the image; earlier versions named its object like the image
-	Locator    image.Secret // URL of the object; stored before the first byte is written there
+	First      bool        // true for the first upload of the image; earlier versions named its object like the image
+	Locator    secret.Text // URL of the object; stored before the first byte is written there
 	State      UploadState
 	LeaseUntil time.Time // by the clock of the database
 }
@@ -91,7 +92,7 @@ type Activation struct {
 	HashValue   string
 	// HashLater: Checksum, HashAlgo and HashValue are not for the record. CompleteUpload adds a hash job instead.
 	HashLater bool
-	URL       image.Secret
+	URL       secret.Text
 	Metadata  map[string]string
 	Validator string   // version of the stored object, such as an ETag; see Pin
 	Node      string   // id of the node, if only this node can read the object; else ""
@@ -148,7 +149,7 @@ type Uploads interface {
 	// ReplacedLocations returns the former locations of an image whose objects the stores still keep.
 	ReplacedLocations(ctx context.Context, imageID string) ([]image.Location, error)
 	// SaveLocator stores the URL of the object, for the reaper. Call it before writing the first byte.
-	SaveLocator(ctx context.Context, token string, at image.Secret) error
+	SaveLocator(ctx context.Context, token string, at secret.Text) error
 	// RenewUpload extends the lease. It returns Gone if the image was deleted, or the lease has expired.
 	RenewUpload(ctx context.Context, token string) error
 	// CompleteUpload changes the image from saving to active and stores the results. Gone: the lease has expired, or
@@ -165,14 +166,14 @@ type Uploads interface {
 	MarkForDeletion(ctx context.Context, imageID string, at image.Location) (bool, error)
 	// ReleaseObject records that an image needs the object, which the store has written for it, no more.
 	// UploadsToClean returns the upload until AbortUpload reports it as clean.
-	ReleaseObject(ctx context.Context, imageID, store, node string, at image.Secret) (Upload, error)
+	ReleaseObject(ctx context.Context, imageID, store, node string, at secret.Text) (Upload, error)
 	// ReleaseForeign is ReleaseObject for a location that a user has added.
-	ReleaseForeign(ctx context.Context, imageID, store, node string, at image.Secret) (Upload, error)
+	ReleaseForeign(ctx context.Context, imageID, store, node string, at secret.Text) (Upload, error)
 	// AddOrphan records an object without a location. That is no reason to delete it, so it stays for a day.
-	AddOrphan(ctx context.Context, imageID, store, node string, at image.Secret) error
+	AddOrphan(ctx context.Context, imageID, store, node string, at secret.Text) error
 	// AdoptObject records an object that the store has written for the image as a complete upload, if there is none.
 	// So the reaper removes data of a Glance if a node fails while it deletes the image.
-	AdoptObject(ctx context.Context, imageID, store, node string, at image.Secret) error
+	AdoptObject(ctx context.Context, imageID, store, node string, at secret.Text) error
 	// UploadsToClean returns at most n uploads, the oldest first: expired ones, failed ones that are not clean, and
 	// those of deleted images. It omits an ended upload if the node can't delete its data. A node may need
 	// many calls to find an image that another program has deleted.

@@ -60,10 +60,6 @@ func UploadRequestOf(ctx context.Context) UploadRequest {
 	return q
 }
 
-// UploadedHashProperty has the hash of the uploaded file, as algorithm:hex, if the store keeps other data. Clients
-// compare it.
-const UploadedHashProperty = image.UploadedHashProperty
-
 // Conversion is the result of the attempt to store other data than was uploaded.
 type Conversion struct {
 	// Upload is the token of the upload with the original data, to be deleted after the change. "": there is none.

@@ -9,6 +9,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/driver"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/base/settings"
 
 	"go.yaml.in/yaml/v3"
@@ -31,7 +32,7 @@ func TestRunningStoresUseNewCredentials(t *testing.T) {
 	} {
 		secret := map[string]string{"s3": "secret_key", "swift": "key"}[old["type"].(string)]
 		t.Run(old["type"].(string), func(t *testing.T) {
-			c, err := Decode("obj", old, Dirs{})
+			c, err := Decode("obj", old, driver.Dirs{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -46,17 +47,17 @@ func TestRunningStoresUseNewCredentials(t *testing.T) {
 				return next
 			}
 
-			restart, err := UpdateCredentials("obj", s, old, change(secret, "current"), Dirs{})
+			restart, err := UpdateCredentials("obj", s, old, change(secret, "current"), driver.Dirs{})
 			if err != nil || len(restart) > 0 || !strings.Contains(written(t, s), ":current@") {
 				t.Errorf("%v, %v", restart, err)
 			}
-			if _, err := UpdateCredentials("obj", s, old, change(secret, ""), Dirs{}); err == nil || !strings.Contains(written(t, s), ":current@") {
+			if _, err := UpdateCredentials("obj", s, old, change(secret, ""), driver.Dirs{}); err == nil || !strings.Contains(written(t, s), ":current@") {
 				t.Errorf("an empty secret: %v", err)
 			}
 			next := change("weight", 7)
 			delete(next, secret)
 			next[secret] = "third"
-			restart, err = UpdateCredentials("obj", s, old, next, Dirs{})
+			restart, err = UpdateCredentials("obj", s, old, next, driver.Dirs{})
 			if err != nil || !slices.Equal(restart, []string{"stores.obj.weight"}) || !strings.Contains(written(t, s), ":third@") {
 				t.Errorf("with another weight: %v, %v", restart, err)
 			}
@@ -70,7 +71,7 @@ func TestNewLocationsHaveNoCredentials(t *testing.T) {
 		"s3+https://s3.example.org/images/k": {"type": "s3", "endpoint": "https://s3.example.org", "bucket": "images", "access_key": "AK", "secret_key": "hush"},
 		"swift+config://ref1/images/k":       {"type": "swift", "auth_url": "https://keystone:5000/v3", "user": "service:glance", "key": "hush", "container": "images"},
 	} {
-		c, err := Decode("obj", keys, Dirs{})
+		c, err := Decode("obj", keys, driver.Dirs{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -93,7 +94,7 @@ func TestEverySecretKeyCanChangeAtRunTime(t *testing.T) {
 		d := k.newDriver()
 		_, updates := d.(driver.CredentialUpdater)
 		for _, key := range settings.Keys(d) {
-			if key.Value.Type() != reflect.TypeFor[backends.Secret]() {
+			if key.Value.Type() != reflect.TypeFor[secret.Text]() {
 				continue
 			}
 			if !updates || key.Tag.Get("reload") == "" {

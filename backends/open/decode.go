@@ -15,7 +15,7 @@ import (
 )
 
 // decodeKeys sets the keys of a store in several sections, with absolute paths. Its error lists all wrong keys.
-func decodeKeys(keys map[string]any, d Dirs, sections ...any) error {
+func decodeKeys(keys map[string]any, d driver.Dirs, sections ...any) error {
 	known := map[string]settings.Key{}
 	for _, section := range sections {
 		settings.SetDefaults(section)
@@ -85,7 +85,7 @@ func prefixErrors(section string, err error) error {
 // its credentials.
 //
 // The result lists the changed keys that need a restart. If running is nil, UpdateCredentials only lists them.
-func UpdateCredentials(id string, running backends.Store, old, next map[string]any, d Dirs) (restart []string, err error) {
+func UpdateCredentials(id string, running backends.Store, old, next map[string]any, d driver.Dirs) (restart []string, err error) {
 	c, err := Decode(id, next, d)
 	if err != nil {
 		return nil, err

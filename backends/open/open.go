@@ -14,21 +14,9 @@ import (
 
 // Config is the configuration of one store.
 type Config struct {
-	CommonConfig
-	Driver Driver
+	driver.CommonConfig
+	Driver driver.Driver
 }
-
-// The parts of a configuration that drivers see.
-type (
-	// Driver contains the keys that only one type of store has.
-	Driver = driver.Driver
-	// CommonConfig contains the keys that every type of store has.
-	CommonConfig = driver.CommonConfig
-	// Dirs are the base folders of relative paths.
-	Dirs = driver.Dirs
-	// Size is a number of bytes.
-	Size = settings.Size
-)
 
 // Traits returns the traits of the store's type.
 func (c Config) Traits() backends.Traits { return Traits(c.Type) }
@@ -50,7 +38,7 @@ func (c Config) IsNodeLocal() bool {
 }
 
 // Decode decodes the configuration of a store. The error lists all invalid keys.
-func Decode(id string, keys map[string]any, d Dirs) (Config, error) {
+func Decode(id string, keys map[string]any, d driver.Dirs) (Config, error) {
 	c, err := decodeConfig(keys, d)
 	if err != nil {
 		return Config{}, prefixErrors("stores."+id, err)
@@ -58,7 +46,7 @@ func Decode(id string, keys map[string]any, d Dirs) (Config, error) {
 	return c, nil
 }
 
-func decodeConfig(keys map[string]any, d Dirs) (c Config, err error) {
+func decodeConfig(keys map[string]any, d driver.Dirs) (c Config, err error) {
 	kind, _ := keys["type"].(string)
 	k, ok := storeTypes[kind]
 	if !ok {

@@ -11,17 +11,22 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/backends/driver"
+	"glimpse/backends/file"
+	"glimpse/backends/s3"
+	"glimpse/backends/web"
+	"glimpse/registry/base/settings"
 
 	"go.yaml.in/yaml/v3"
 )
 
 func TestUnknownKeysAreRefused(t *testing.T) {
 	dir := t.TempDir()
-	c, err := Decode("main", map[string]any{"type": "file", "path": "images", "rate_limit": "1MiB", "cache": "on"}, Dirs{Data: dir})
+	c, err := Decode("main", map[string]any{"type": "file", "path": "images", "rate_limit": "1MiB", "cache": "on"}, driver.Dirs{Data: dir})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.Driver.(*File).Paths[0].Path != filepath.Join(dir, "images") || c.RateLimit != 1<<20 || !c.IsNodeLocal() {
+	if c.Driver.(*file.Driver).Paths[0].Path != filepath.Join(dir, "images") || c.RateLimit != 1<<20 || !c.IsNodeLocal() {
 		t.Errorf("got %+v", c)
 	}
 	s, err := Open(t.Context(), "main", c)
@@ -38,15 +43,15 @@ func TestUnknownKeysAreRefused(t *testing.T) {
 		"type":   {"path": "x"},
 		"floppy": {"type": "floppy"},
 	} {
-		if _, err := Decode("main", bad, Dirs{Data: dir}); err == nil || !strings.Contains(err.Error(), name) {
+		if _, err := Decode("main", bad, driver.Dirs{Data: dir}); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	w, err := Decode("web", map[string]any{"type": "http", "allowed_hosts": []string{"mirror"}, "timeout": "5s", "ca_file": "ca"}, Dirs{Config: dir})
-	if web := w.Driver.(*Web); err != nil || len(web.AllowedHosts) != 1 || web.CAFile != filepath.Join(dir, "ca") || w.Timeout != 5*time.Second || w.IsNodeLocal() {
+	w, err := Decode("web", map[string]any{"type": "http", "allowed_hosts": []string{"mirror"}, "timeout": "5s", "ca_file": "ca"}, driver.Dirs{Config: dir})
+	if web := w.Driver.(*web.Driver); err != nil || len(web.AllowedHosts) != 1 || web.CAFile != filepath.Join(dir, "ca") || w.Timeout != 5*time.Second || w.IsNodeLocal() {
 		t.Errorf("got %+v, %v", w, err)
 	}
-	w.Driver.(*Web).CAFile = ""
+	w.Driver.(*web.Driver).CAFile = ""
 	if s, err = Open(t.Context(), "web", w); err != nil || !s.Caps().ReadOnly {
 		t.Errorf("%v", err)
 	}
@@ -58,11 +63,11 @@ func TestS3KeysAreDecodedAndChecked(t *testing.T) {
 		maps.Copy(all, more)
 		return all
 	}
-	c, err := Decode("obj", keys(map[string]any{"cacert": "ca.pem", "part_size": "8MiB", "url_format": "", "conditional_writes": ""}), Dirs{Config: "/etc/glimpse"})
+	c, err := Decode("obj", keys(map[string]any{"cacert": "ca.pem", "part_size": "8MiB", "url_format": "", "conditional_writes": ""}), driver.Dirs{Config: "/etc/glimpse"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := c.Driver.(*S3)
+	k := c.Driver.(*s3.Driver)
 	if k.CAFile != "/etc/glimpse/ca.pem" || k.PartSize != 8<<20 || k.Region != "us-east-1" || k.SecretKey.Reveal() != "hush" {
 		t.Errorf("got %+v", k)
 	}
@@ -78,7 +83,7 @@ func TestS3KeysAreDecodedAndChecked(t *testing.T) {
 		t.Error(err)
 	}
 	// The node buffers uploads in chunks of 4 MiB, and S3 needs parts of at least 5 MiB.
-	for asked, want := range map[Size]int64{5 << 20: 8 << 20, 8 << 20: 8 << 20, 50_000_000: 11 * 4 << 20, 1 << 30: 1 << 30} {
+	for asked, want := range map[settings.Size]int64{5 << 20: 8 << 20, 8 << 20: 8 << 20, 50_000_000: 11 * 4 << 20, 1 << 30: 1 << 30} {
 		c.ChunkSize, k.PartSize = 4<<20, asked
 		s, err := Open(t.Context(), "obj", c)
 		if err != nil || s.Caps().PartSize != want {
@@ -96,21 +101,21 @@ func TestS3KeysAreDecodedAndChecked(t *testing.T) {
 		"url_format":         {"url_format": "round"},
 		"conditional_writes": {"conditional_writes": "perhaps"},
 	} {
-		if _, err := Decode("obj", keys(bad), Dirs{}); err == nil || !strings.Contains(err.Error(), name) || strings.Contains(err.Error(), "hush") {
+		if _, err := Decode("obj", keys(bad), driver.Dirs{}); err == nil || !strings.Contains(err.Error(), name) || strings.Contains(err.Error(), "hush") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
 func TestFileModesAreOctal(t *testing.T) {
-	for text, want := range map[string]Mode{"640": 0o640, "0640": 0o640, "0o640": 0o640, "0": 0, "-1": 0, "'600'": 0o600} {
-		c, err := Decode("main", keys(t, "{type: file, path: x, file_perm: "+text+"}"), Dirs{Data: t.TempDir()})
-		if err != nil || c.Driver.(*File).FilePerm != want {
+	for text, want := range map[string]file.Mode{"640": 0o640, "0640": 0o640, "0o640": 0o640, "0": 0, "-1": 0, "'600'": 0o600} {
+		c, err := Decode("main", keys(t, "{type: file, path: x, file_perm: "+text+"}"), driver.Dirs{Data: t.TempDir()})
+		if err != nil || c.Driver.(*file.Driver).FilePerm != want {
 			t.Errorf("%s: %+v, %v", text, c.Driver, err)
 		}
 	}
 	for _, text := range []string{"1000", "9", "rw", "040"} {
-		if _, err := Decode("main", keys(t, "{type: file, path: x, file_perm: "+text+"}"), Dirs{}); err == nil {
+		if _, err := Decode("main", keys(t, "{type: file, path: x, file_perm: "+text+"}"), driver.Dirs{}); err == nil {
 			t.Errorf("%s is accepted", text)
 		}
 	}
@@ -118,14 +123,14 @@ func TestFileModesAreOctal(t *testing.T) {
 
 // Helm and Ansible read YAML 1.1, so the node gets a mode as a decimal number.
 func TestNoModeIsReadInTheWrongBase(t *testing.T) {
-	read := func(text string) (Mode, error) {
-		c, err := Decode("main", keys(t, "{type: file, path: x, file_perm: "+text+"}"), Dirs{})
+	read := func(text string) (file.Mode, error) {
+		c, err := Decode("main", keys(t, "{type: file, path: x, file_perm: "+text+"}"), driver.Dirs{})
 		if err != nil {
 			return 0, err
 		}
-		return c.Driver.(*File).FilePerm, nil
+		return c.Driver.(*file.Driver).FilePerm, nil
 	}
-	usual := []Mode{0o400, 0o440, 0o444, 0o600, 0o604, 0o640, 0o644, 0o660, 0o664, 0o666, 0o700, 0o750, 0o755, 0o775}
+	usual := []file.Mode{0o400, 0o440, 0o444, 0o600, 0o604, 0o640, 0o644, 0o660, 0o664, 0o666, 0o700, 0o750, 0o755, 0o775}
 	for _, mode := range usual {
 		for _, form := range []string{"%d", "%o", "0%o", "'%o'"} {
 			if got, err := read(fmt.Sprintf(form, mode)); got != mode || err != nil {
@@ -134,8 +139,8 @@ func TestNoModeIsReadInTheWrongBase(t *testing.T) {
 		}
 	}
 	// People write these numbers for octal modes. Only the chart can tell that Helm may have made them, and refuses them.
-	written := []Mode{400, 404, 440, 444}
-	for mode := Mode(1); mode <= 0o777; mode++ {
+	written := []file.Mode{400, 404, 440, 444}
+	for mode := file.Mode(1); mode <= 0o777; mode++ {
 		if got, err := read(fmt.Sprint(mode)); err == nil && got != mode && !slices.Contains(written, mode) {
 			t.Errorf("the mode %o has become %o", mode, got)
 		}
@@ -164,7 +169,7 @@ func keys(t *testing.T, text string) map[string]any {
 
 func TestFractionsAreRefusedWhereWholeNumbersAreNeeded(t *testing.T) {
 	for _, key := range []string{"retries", "weight", "max_streams"} {
-		_, err := Decode("main", map[string]any{"type": "file", "path": "images", key: 1.5}, Dirs{Data: t.TempDir()})
+		_, err := Decode("main", map[string]any{"type": "file", "path": "images", key: 1.5}, driver.Dirs{Data: t.TempDir()})
 		if err == nil || !strings.Contains(err.Error(), key+": it must be a whole number") {
 			t.Errorf("%s: 1.5: got error %v", key, err)
 		}
@@ -175,7 +180,7 @@ func TestInvalidFoldersAreRefused(t *testing.T) {
 	for _, text := range []string{
 		"{type: file, path: a, paths: [{path: b}]}", "{type: file, paths: [{path: a}, {path: b/../a}]}", "{type: file, paths: [{priority: 3}]}",
 	} {
-		if _, err := Decode("main", keys(t, text), Dirs{Data: t.TempDir()}); err == nil {
+		if _, err := Decode("main", keys(t, text), driver.Dirs{Data: t.TempDir()}); err == nil {
 			t.Errorf("%s is accepted", text)
 		}
 	}
@@ -187,7 +192,7 @@ func TestMetadataFileDescribesFolders(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "m.json"), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		c, err := Decode("main", keys(t, "{type: file, metadata_file: m.json, paths: ["+folders+"]}"), Dirs{Config: dir})
+		c, err := Decode("main", keys(t, "{type: file, metadata_file: m.json, paths: ["+folders+"]}"), driver.Dirs{Config: dir})
 		return c.Metadata(), err
 	}
 	two := `[{"id": "a", "mountpoint": "/mnt/a"}, {"id": "ab", "mountpoint": "/mnt/ab", "more": "x"}]`
@@ -210,10 +215,10 @@ func TestMetadataFileDescribesFolders(t *testing.T) {
 			t.Errorf("%s: %v", bad, err)
 		}
 	}
-	if _, err := Decode("main", keys(t, "{type: file, metadata_file: none.json, path: x}"), Dirs{Config: dir}); err == nil {
+	if _, err := Decode("main", keys(t, "{type: file, metadata_file: none.json, path: x}"), driver.Dirs{Config: dir}); err == nil {
 		t.Error("a missing file is accepted")
 	}
-	c, err := Decode("main", keys(t, "{type: file, path: x}"), Dirs{})
+	c, err := Decode("main", keys(t, "{type: file, path: x}"), driver.Dirs{})
 	if err != nil || len(c.Metadata()(backends.NewLocator("file:///x/k"))) > 0 {
 		t.Errorf("without a file: %v", err)
 	}
@@ -223,7 +228,7 @@ func TestMetadataFileDescribesFolders(t *testing.T) {
 func TestStoresRecognizeTheirLocations(t *testing.T) {
 	owner := func(keys map[string]any) func(backends.Locator) bool {
 		t.Helper()
-		c, err := Decode("x", keys, Dirs{Data: "/data"})
+		c, err := Decode("x", keys, driver.Dirs{Data: "/data"})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -25,7 +25,7 @@ func TestPlaceRecognizesLocationsWithoutSecrets(t *testing.T) {
 			"swift+http://p%3Au:k@127.0.0.1:1/v3/c/x", "swift+http://p%3Au:k@127.0.0.2:1/v3/c/x",
 		},
 	} {
-		config, err := Decode("s", c.keys, Dirs{})
+		config, err := Decode("s", c.keys, driver.Dirs{})
 		testkit.Must(t, err)
 		text, err := json.Marshal(config.Place())
 		testkit.Must(t, err)

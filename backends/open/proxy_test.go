@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"glimpse/backends/driver"
 	"glimpse/bench/testkit"
 )
 
@@ -25,10 +26,10 @@ func TestStoresUseTheirProxy(t *testing.T) {
 		"type: s3, bucket: images, access_key: a, secret_key: b, endpoint: '" + server + "'",
 		"type: swift, user: 'p:u', key: k, auth_url: '" + server + "'",
 	} {
-		if _, err := Decode("s", keys(t, "{"+text+", proxy: 'user:sesame@proxy'}"), Dirs{}); err == nil || strings.Contains(err.Error(), "sesame") {
+		if _, err := Decode("s", keys(t, "{"+text+", proxy: 'user:sesame@proxy'}"), driver.Dirs{}); err == nil || strings.Contains(err.Error(), "sesame") {
 			t.Errorf("an invalid proxy: %v", err)
 		}
-		c, err := Decode("s", keys(t, "{"+text+", proxy: '"+proxy+"'}"), Dirs{})
+		c, err := Decode("s", keys(t, "{"+text+", proxy: '"+proxy+"'}"), driver.Dirs{})
 		testkit.Must(t, err)
 		s, err := Open(t.Context(), "s", c)
 		testkit.Must(t, err)

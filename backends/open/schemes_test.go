@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -11,7 +12,7 @@ import (
 func TestImageRecordsKnowTheURLsOfEachType(t *testing.T) {
 	for name, k := range storeTypes {
 		for _, scheme := range k.schemes {
-			url := func(scheme string) image.Secret { return image.Secret(scheme + "://user:hush@server/container/key") }
+			url := func(scheme string) secret.Text { return secret.Text(scheme + "://user:hush@server/container/key") }
 			a, b := image.Location{URL: url(k.schemes[0])}, image.Location{URL: url(scheme)}
 			if name != "http" && !a.MayShareObject(b) { // nobody deletes http objects
 				t.Errorf("type %s: the schemes %s and %s can name the same object. Add them to ParseObject in registry/image/object.go, or data in use may be deleted", name, k.schemes[0], scheme)

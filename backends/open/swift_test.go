@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"glimpse/backends"
+	"glimpse/backends/driver"
 )
 
 func TestSwiftKeysAreDecodedAndChecked(t *testing.T) {
@@ -14,7 +15,7 @@ func TestSwiftKeysAreDecodedAndChecked(t *testing.T) {
 		maps.Copy(all, more)
 		return all
 	}
-	c, err := Decode("obj", keys(map[string]any{"large_object_chunk_size": 200, "large_object_size": "2MiB"}), Dirs{})
+	c, err := Decode("obj", keys(map[string]any{"large_object_chunk_size": 200, "large_object_size": "2MiB"}), driver.Dirs{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +32,7 @@ func TestSwiftKeysAreDecodedAndChecked(t *testing.T) {
 	}
 	// The node buffers uploads in chunks of 4 MiB.
 	for asked, want := range map[any]int64{200: 48 * 4 << 20, "64MiB": 64 << 20, "70MB": 16 * 4 << 20, 1: 4 << 20} {
-		c, err := Decode("obj", keys(map[string]any{"large_object_chunk_size": asked}), Dirs{})
+		c, err := Decode("obj", keys(map[string]any{"large_object_chunk_size": asked}), driver.Dirs{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -56,7 +57,7 @@ func TestSwiftKeysAreDecodedAndChecked(t *testing.T) {
 		"user":                          {"user": "glance"},
 		"not a size":                    {"large_object_size": "big"},
 	} {
-		c, err := Decode("obj", keys(more), Dirs{})
+		c, err := Decode("obj", keys(more), driver.Dirs{})
 		if err == nil {
 			_, err = Open(t.Context(), "obj", c)
 		}
@@ -64,7 +65,7 @@ func TestSwiftKeysAreDecodedAndChecked(t *testing.T) {
 			t.Errorf("%s: %v", want, err)
 		}
 	}
-	if c, err = Decode("obj", keys(map[string]any{"multi_tenant": true, "read_only": true}), Dirs{}); err != nil {
+	if c, err = Decode("obj", keys(map[string]any{"multi_tenant": true, "read_only": true}), driver.Dirs{}); err != nil {
 		t.Fatal(err)
 	}
 	s, err = Open(t.Context(), "obj", c)

@@ -6,11 +6,13 @@ import (
 	"slices"
 
 	"glimpse/backends"
+	"glimpse/backends/driver"
 	"glimpse/backends/file"
 	"glimpse/backends/rbd"
 	"glimpse/backends/s3"
 	"glimpse/backends/swift"
 	"glimpse/backends/web"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/base/settings"
 )
 
@@ -22,7 +24,7 @@ type storeType struct {
 	userSchemes []string
 	// credentials is true if the location URLs contain credentials.
 	credentials bool
-	newDriver   func() Driver
+	newDriver   func() driver.Driver
 	// oneServer gives the store a circuit breaker: all objects are on one server.
 	oneServer bool
 	traits    backends.Traits
@@ -31,18 +33,18 @@ type storeType struct {
 // storeTypes maps the names of the types to their drivers.
 var storeTypes = map[string]storeType{
 	"file": {
-		newDriver: func() Driver { return &file.Driver{} },
+		newDriver: func() driver.Driver { return &file.Driver{} },
 		schemes:   []string{"file", "filesystem"},
 		traits:    backends.Traits{Folder: true, PublicNames: true, FormerKey: "former_paths"},
 	},
 	"http": {
-		newDriver:   func() Driver { return &web.Driver{} },
+		newDriver:   func() driver.Driver { return &web.Driver{} },
 		schemes:     []string{"http", "https"},
 		userSchemes: []string{"http", "https"},
 		traits:      backends.Traits{ReadOnly: true, Anonymous: true, CAKey: "ca_file"},
 	},
 	"s3": {
-		newDriver:   func() Driver { return &s3.Driver{} },
+		newDriver:   func() driver.Driver { return &s3.Driver{} },
 		schemes:     []string{"s3", "s3+http", "s3+https"},
 		userSchemes: []string{"s3", "s3+http", "s3+https"},
 		credentials: true,
@@ -52,14 +54,14 @@ var storeTypes = map[string]storeType{
 		},
 	},
 	"rbd": {
-		newDriver:   func() Driver { return &rbd.Driver{} },
+		newDriver:   func() driver.Driver { return &rbd.Driver{} },
 		schemes:     []string{"rbd"},
 		userSchemes: []string{"rbd"},
 		oneServer:   true,
 		traits:      backends.Traits{PublicNames: true, Clones: true, ContainerKey: "pool", FSIDKey: "conf"},
 	},
 	"swift": {
-		newDriver:   func() Driver { return &swift.Driver{} },
+		newDriver:   func() driver.Driver { return &swift.Driver{} },
 		schemes:     []string{"swift", "swift+http", "swift+https", "swift+config"},
 		userSchemes: []string{"swift", "swift+http", "swift+https"},
 		credentials: true,
@@ -85,7 +87,7 @@ func IsSecret(kind, key string) bool {
 		return true
 	}
 	return slices.ContainsFunc(settings.Keys(k.newDriver()), func(k settings.Key) bool {
-		return k.Path == key && k.Value.Type() == reflect.TypeFor[backends.Secret]()
+		return k.Path == key && k.Value.Type() == reflect.TypeFor[secret.Text]()
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"glimpse/backends"
+	"glimpse/backends/driver"
 	"glimpse/bench/testkit"
 	"glimpse/registry/base/settings"
 )
@@ -43,7 +44,7 @@ func checkNamedKeys(t *testing.T, traits backends.Traits, keys map[string]any) {
 	for key, v := range values {
 		keys[key] = v
 	}
-	c, err := Decode("x", keys, Dirs{})
+	c, err := Decode("x", keys, driver.Dirs{})
 	testkit.Must(t, err)
 	if key, file := c.CAFile(); key != traits.CAKey || file != values[key] {
 		t.Errorf("CAKey is %q, but the key %q has the file %q", traits.CAKey, key, file)
@@ -58,7 +59,7 @@ func checkNamedKeys(t *testing.T, traits backends.Traits, keys map[string]any) {
 }
 
 func checkOpenStore(t *testing.T, traits backends.Traits, keys map[string]any) {
-	c, err := Decode("x", keys, Dirs{Data: t.TempDir()})
+	c, err := Decode("x", keys, driver.Dirs{Data: t.TempDir()})
 	testkit.Must(t, err)
 	s, err := Open(t.Context(), "x", c)
 	testkit.Must(t, err)

@@ -11,6 +11,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
+	"glimpse/backends/driver"
 	"glimpse/backends/mem"
 )
 
@@ -43,7 +44,7 @@ func TestUserLocationsReachNoLocalServer(t *testing.T) {
 		}
 		all := map[string]any{"type": name, "retries": 0, "timeout": "1s"}
 		maps.Copy(all, keys)
-		c, err := Decode("x", all, Dirs{})
+		c, err := Decode("x", all, driver.Dirs{})
 		if err != nil {
 			t.Fatal(err)
 		}

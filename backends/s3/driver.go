@@ -8,6 +8,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/driver"
 	"glimpse/registry/base/dial"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/base/settings"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -49,7 +50,7 @@ func (c *Driver) driverConfig(common driver.CommonConfig) Config {
 
 // keyUser is the part of a Store that a reload needs. In a trial, backends.As finds no *Store.
 type keyUser interface {
-	SetKeys(access, secret backends.Secret) error
+	SetKeys(access, secret secret.Text) error
 	prepareKeys(access, secret string) (tryNew, tryOld func(context.Context) error)
 }
 

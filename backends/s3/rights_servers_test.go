@@ -15,6 +15,7 @@ import (
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -39,7 +40,7 @@ func openWithRights(t *testing.T, rights []string) (limited, owner *Store) {
 	testkit.Must(t, err)
 	_, err = owner.client().PutBucketPolicy(t.Context(), &s3.PutBucketPolicyInput{Bucket: &c.Bucket, Policy: aws.String(string(policy))})
 	testkit.Must(t, err)
-	c.AccessKey, c.SecretKey = backends.Secret(user), "secret"
+	c.AccessKey, c.SecretKey = secret.Text(user), "secret"
 	return openStore(t, c), owner
 }
 
@@ -99,7 +100,7 @@ func TestRefusedListsOfUploadsAreUnsupported(t *testing.T) {
 	}
 	testkit.Must(t, noParts.Abort(t.Context(), w.Locator()))
 
-	testkit.Must(t, glance.SetKeys(backends.Secret(glance.keys.Load().access), "wrong"))
+	testkit.Must(t, glance.SetKeys(secret.Text(glance.keys.Load().access), "wrong"))
 	if err := glance.Abort(t.Context(), glance.locator("key")); err == nil || errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("abort with a wrong key: %v", err)
 	}

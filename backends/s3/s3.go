@@ -15,6 +15,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/httpread"
 	"glimpse/registry/base/dial"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/base/settings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -32,11 +33,11 @@ const (
 
 // Config configures the store. The fields with tags are keys of the configuration.
 type Config struct {
-	Endpoint  string          `yaml:"endpoint" example:"https://s3.example.org"` // URL of the server, without the bucket
-	Bucket    string          `yaml:"bucket" example:"images"`                   // the bucket for the images
-	AccessKey backends.Secret `yaml:"access_key" reload:"true"`                  // id of the account's access key
-	SecretKey backends.Secret `yaml:"secret_key" reload:"true"`                  // its secret
-	Region    string          `yaml:"region"`                                    // region of the bucket; "": the region in the name of Amazon's host, otherwise us-east-1
+	Endpoint  string      `yaml:"endpoint" example:"https://s3.example.org"` // URL of the server, without the bucket
+	Bucket    string      `yaml:"bucket" example:"images"`                   // the bucket for the images
+	AccessKey secret.Text `yaml:"access_key" reload:"true"`                  // id of the account's access key
+	SecretKey secret.Text `yaml:"secret_key" reload:"true"`                  // its secret
+	Region    string      `yaml:"region"`                                    // region of the bucket; "": the region in the name of Amazon's host, otherwise us-east-1
 	// buckets on the same server with older images. See docs/stores.md#stores-that-move
 	FormerBuckets []string `yaml:"former_buckets" rare:"true"`
 	// where a request names the bucket. virtual: in the host name; path: in the path; auto: virtual for Amazon, path
@@ -167,7 +168,7 @@ func newStore(c Config, u *url.URL, amazon bool) (*Store, error) {
 }
 
 // SetKeys replaces the credentials, also those of running uploads and downloads.
-func (s *Store) SetKeys(access, secret backends.Secret) error {
+func (s *Store) SetKeys(access, secret secret.Text) error {
 	if access == "" || secret == "" {
 		return errors.New("s3: access_key and secret_key must be set")
 	}

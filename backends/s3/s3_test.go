@@ -10,6 +10,7 @@ import (
 	"glimpse/backends"
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 )
 
 func TestMain(m *testing.M) {
@@ -19,9 +20,9 @@ func TestMain(m *testing.M) {
 var buckets atomic.Int64
 
 // config returns a configuration with a new bucket.
-func config(endpoint, access, secret string) Config {
+func config(endpoint, access, key string) Config {
 	return Config{
-		Endpoint: endpoint, AccessKey: backends.Secret(access), SecretKey: backends.Secret(secret),
+		Endpoint: endpoint, AccessKey: secret.Text(access), SecretKey: secret.Text(key),
 		Bucket: fmt.Sprintf("bucket-%d", buckets.Add(1)), CreateBucket: true,
 		PartSize: MinPart, ConditionalWrites: On, Retries: 3, LocationCredentials: true,
 	}

@@ -19,6 +19,7 @@ import (
 	"glimpse/backends/httpread"
 	"glimpse/registry/base/configparser"
 	"glimpse/registry/base/dial"
+	"glimpse/registry/base/secret"
 )
 
 // Credentials are the login of one user.
@@ -26,13 +27,13 @@ type Credentials struct {
 	AuthURL           string // http:// or https://; see loginURL
 	Version           int    // 1 (for example tempauth), 2 or 3 (Keystone)
 	User              string // project:user for the versions 2 and 3
-	Key               backends.Secret
+	Key               secret.Text
 	UserDomainID      string
 	UserDomainName    string
 	ProjectDomainID   string
 	ProjectDomainName string
 	AppID             string // application credential, instead of User and Key
-	AppSecret         backends.Secret
+	AppSecret         secret.Text
 }
 
 // Config configures the store.
@@ -228,10 +229,10 @@ func parseAccount(sec *configparser.Section, version int) (Credentials, error) {
 		return v
 	}
 	c := Credentials{
-		AuthURL: get("auth_address"), Version: version, User: get("user"), Key: backends.Secret(get("key")),
+		AuthURL: get("auth_address"), Version: version, User: get("user"), Key: secret.Text(get("key")),
 		UserDomainID: get("user_domain_id"), UserDomainName: get("user_domain_name"),
 		ProjectDomainID: get("project_domain_id"), ProjectDomainName: get("project_domain_name"),
-		AppID: get("application_credential_id"), AppSecret: backends.Secret(get("application_credential_secret")),
+		AppID: get("application_credential_id"), AppSecret: secret.Text(get("application_credential_secret")),
 	}
 	if v := get("auth_version"); v != "" {
 		var err error

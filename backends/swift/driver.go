@@ -13,16 +13,17 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/driver"
 	"glimpse/backends/httpread"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/base/settings"
 )
 
 // Driver contains Glance's options without the prefix swift_store_.
 type Driver struct {
 	// address of Keystone, or of Swift's own authentication
-	AuthURL     string          `yaml:"auth_url" example:"https://keystone:5000/v3"`
-	AuthVersion int             `yaml:"auth_version" default:"3"`                    // 1 (tempauth), 2 or 3 (Keystone)
-	User        string          `yaml:"user" example:"service:glance" reload:"true"` // project:user; with auth_version 1, account:user
-	Key         backends.Secret `yaml:"key" reload:"true"`                           // the password
+	AuthURL     string      `yaml:"auth_url" example:"https://keystone:5000/v3"`
+	AuthVersion int         `yaml:"auth_version" default:"3"`                    // 1 (tempauth), 2 or 3 (Keystone)
+	User        string      `yaml:"user" example:"service:glance" reload:"true"` // project:user; with auth_version 1, account:user
+	Key         secret.Text `yaml:"key" reload:"true"`                           // the password
 	// domain of the user; without this key and user_domain_name, it is default
 	UserDomainID   string `yaml:"user_domain_id" example:"default" reload:"true"`
 	UserDomainName string `yaml:"user_domain_name" reload:"true" rare:"true"` // instead of user_domain_id
@@ -30,8 +31,8 @@ type Driver struct {
 	ProjectDomainID   string `yaml:"project_domain_id" example:"default" reload:"true"`
 	ProjectDomainName string `yaml:"project_domain_name" reload:"true" rare:"true"` // instead of project_domain_id
 	// an application credential, instead of user and key
-	AppID     string          `yaml:"application_credential_id" reload:"true" rare:"true"`
-	AppSecret backends.Secret `yaml:"application_credential_secret" reload:"true" rare:"true"` // its secret
+	AppID     string      `yaml:"application_credential_id" reload:"true" rare:"true"`
+	AppSecret secret.Text `yaml:"application_credential_secret" reload:"true" rare:"true"` // its secret
 	// Glance's swift_store_config_file, which has named accounts. It replaces the keys above, and a reload reads it again
 	ConfigFile string `yaml:"config_file" is:"file" rare:"true"`
 	Reference  string `yaml:"default_swift_reference" default:"ref1" rare:"true"` // the account in config_file that receives uploads

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"glimpse/backends"
+	"glimpse/registry/base/secret"
 )
 
 // The schemes of locations. swift is the old name of swift+https, and swift+config has a reference to an account.
@@ -26,7 +27,7 @@ var errLocator = errors.New("swift: the location does not belong to this store")
 type location struct {
 	scheme    string
 	user      string
-	key       backends.Secret
+	key       secret.Text
 	address   string // the login URL without its scheme, the storage URL if there is no user, or a reference
 	container string
 	object    string
@@ -52,7 +53,7 @@ func parseLocation(at backends.Locator) (l location, err error) {
 		if uerr != nil || kerr != nil || user == "" || key == "" {
 			return l, errLocator
 		}
-		l.user, l.key, host = user, backends.Secret(key), after
+		l.user, l.key, host = user, secret.Text(key), after
 	}
 	parts := strings.Split(strings.TrimLeft(path, "/"), "/")
 	n := len(parts)
@@ -75,8 +76,8 @@ func (l location) serverURL() string {
 // objectRef is an object with the account that may access it.
 type objectRef struct {
 	account   *account
-	storage   string          // "": the storage URL of the account
-	token     backends.Secret // token of a user, used until it expires; "": only the account is used
+	storage   string      // "": the storage URL of the account
+	token     secret.Text // token of a user, used until it expires; "": only the account is used
 	container string
 	object    string
 }

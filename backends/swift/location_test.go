@@ -8,10 +8,11 @@ import (
 
 	"glimpse/backends"
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 )
 
 func testCredentials(user, key string) Credentials {
-	return Credentials{AuthURL: "https://keystone:5000/v3", Version: 3, User: user, Key: backends.Secret(key), UserDomainID: "default", ProjectDomainID: "default"}
+	return Credentials{AuthURL: "https://keystone:5000/v3", Version: 3, User: user, Key: secret.Text(key), UserDomainID: "default", ProjectDomainID: "default"}
 }
 
 func TestLocationsAreParsed(t *testing.T) {

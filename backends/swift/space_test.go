@@ -5,13 +5,14 @@ import (
 	"testing"
 
 	"glimpse/backends"
+	"glimpse/registry/base/secret"
 )
 
 func TestRefusedPutNamesOnlyConditionsOfTheStore(t *testing.T) {
 	for _, c := range []struct {
 		status int
 		body   string
-		token  backends.Secret
+		token  secret.Text
 		want   backends.Refusal
 	}{
 		{413, "Upload exceeds quota.", "", backends.RefusalFull},

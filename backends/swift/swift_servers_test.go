@@ -11,6 +11,7 @@ import (
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 )
 
 var caps = backends.Caps{Ranged: true, UnknownSize: true, Validators: true, NoReplace: true, Pending: true, PartSize: part}
@@ -33,11 +34,11 @@ func createContainer(t *testing.T, s *Store) {
 }
 
 func v1(s *testenv.SwiftServer) Credentials {
-	return Credentials{AuthURL: s.AuthURL, Version: 1, User: s.User, Key: backends.Secret(s.Key)}
+	return Credentials{AuthURL: s.AuthURL, Version: 1, User: s.User, Key: secret.Text(s.Key)}
 }
 
 func v3(s *testenv.SwiftServer) Credentials {
-	return Credentials{AuthURL: s.AuthURL, Version: 3, User: s.User, Key: backends.Secret(s.Key), UserDomainID: "default", ProjectDomainID: "default"}
+	return Credentials{AuthURL: s.AuthURL, Version: 3, User: s.User, Key: secret.Text(s.Key), UserDomainID: "default", ProjectDomainID: "default"}
 }
 
 // replaceObject overwrites an object, which the driver never does.

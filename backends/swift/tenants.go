@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"glimpse/backends"
+	"glimpse/registry/base/secret"
 )
 
 // TenantStore writes each image to the account of its uploader, as Glance's multi-tenant
@@ -31,7 +32,7 @@ func OpenTenantStore(c Config) (TenantStore, error) {
 
 // CreateAsUser prepares an upload to the account in the token's service catalog. It must be on the store's own
 // server, because the store sends its credentials there.
-func (s TenantStore) CreateAsUser(ctx context.Context, token backends.Secret, key string, size int64) (backends.Writer, error) {
+func (s TenantStore) CreateAsUser(ctx context.Context, token secret.Text, key string, size int64) (backends.Writer, error) {
 	storage, err := s.retries().Call(ctx, func() (string, error) { return s.findStorageURL(ctx, token) })
 	if err != nil {
 		return nil, err
@@ -48,7 +49,7 @@ func (s TenantStore) CreateAsUser(ctx context.Context, token backends.Secret, ke
 }
 
 // findStorageURL reads the storage URL from the service catalog of a token.
-func (s TenantStore) findStorageURL(ctx context.Context, token backends.Secret) (string, error) {
+func (s TenantStore) findStorageURL(ctx context.Context, token secret.Text) (string, error) {
 	if s.config.Endpoint != "" {
 		return strings.TrimRight(s.config.Endpoint, "/"), nil
 	}

@@ -13,6 +13,7 @@ import (
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 )
 
 // openTenantStore opens a TenantStore with full rights.
@@ -29,7 +30,7 @@ func openTenantStore(t *testing.T) TenantStore {
 // uploadAsUser uploads an object with the token of a user.
 func uploadAsUser(t *testing.T, s TenantStore, token, key string, data []byte) (objectRef, backends.Locator) {
 	t.Helper()
-	w, err := backends.CreateAsUser(t.Context(), backends.Retry(s, backends.Retries{Max: 1}), backends.Secret(token), key, int64(len(data)))
+	w, err := backends.CreateAsUser(t.Context(), backends.Retry(s, backends.Retries{Max: 1}), secret.Text(token), key, int64(len(data)))
 	if err == nil {
 		_, err = w.Write(data)
 	}
@@ -113,7 +114,7 @@ func TestPublicNameIsInAccountOfUser(t *testing.T) {
 	const id = "3b72d9d5-fb48-4646-b385-dfbe4f6efa56"
 	data := backendtest.MakeData(part + 1)
 	for _, commits := range []bool{false, true} {
-		w, err := s.CreateAsUser(t.Context(), backends.Secret(demo), id+"-"+strings.Repeat("0f", 16), -1)
+		w, err := s.CreateAsUser(t.Context(), secret.Text(demo), id+"-"+strings.Repeat("0f", 16), -1)
 		testkit.Must(t, err)
 		public := w.(backends.PublicWriter)
 		name, err := public.PublicName(t.Context(), id)
@@ -148,7 +149,7 @@ func TestPublicNameIsInAccountOfUser(t *testing.T) {
 func TestUploadNeedsRightsOfUser(t *testing.T) {
 	s, k := openTenantStore(t), testenv.Keystone(t)
 	for name, token := range map[string]string{"a reader": k.Token(t, "reader", "demopw", "demo"), "no token": "gAAAAAhush"} {
-		w, err := s.CreateAsUser(t.Context(), backends.Secret(token), "id", -1)
+		w, err := s.CreateAsUser(t.Context(), secret.Text(token), "id", -1)
 		if err == nil {
 			_, err = w.Write([]byte("x"))
 			if cerr := w.Cancel(); cerr != nil {
@@ -164,7 +165,7 @@ func TestUploadNeedsRightsOfUser(t *testing.T) {
 		"cancelled": backends.Writer.Cancel,
 		"aborted":   func(w backends.Writer) error { return s.Abort(context.Background(), w.Locator()) },
 	} {
-		w, err := s.CreateAsUser(t.Context(), backends.Secret(demo), name, -1)
+		w, err := s.CreateAsUser(t.Context(), secret.Text(demo), name, -1)
 		if err == nil {
 			_, err = w.Write(backendtest.MakeData(2 * part))
 		}
@@ -188,7 +189,7 @@ func TestUploadSurvivesEndOfUserToken(t *testing.T) {
 	s, k, srv := openTenantStore(t), testenv.Keystone(t), testenv.SwiftKeystone(t)
 	demo := k.Token(t, "demo", "demopw", "demo")
 	data := backendtest.MakeData(3 * part)
-	w, err := s.CreateAsUser(t.Context(), backends.Secret(demo), "id", int64(len(data)))
+	w, err := s.CreateAsUser(t.Context(), secret.Text(demo), "id", int64(len(data)))
 	if err == nil {
 		_, err = w.Write(data[:part+1])
 	}

@@ -11,6 +11,7 @@ import (
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 )
 
 // The test suite runs with version 1 of the login. Only the login differs with Keystone.
@@ -29,8 +30,8 @@ func TestKeystoneLogin(t *testing.T) {
 // Locations contain the reference, because an application credential has no user name.
 func TestApplicationCredential(t *testing.T) {
 	srv := testenv.SwiftKeystone(t)
-	id, secret := testenv.Keystone(t).ApplicationCredential(t, "swift", "swiftpw", "service")
-	c := config(Credentials{AuthURL: srv.AuthURL, Version: 3, AppID: id, AppSecret: backends.Secret(secret)})
+	id, password := testenv.Keystone(t).ApplicationCredential(t, "swift", "swiftpw", "service")
+	c := config(Credentials{AuthURL: srv.AuthURL, Version: 3, AppID: id, AppSecret: secret.Text(password)})
 	s := openStoreWithContainer(t, c)
 	data := backendtest.MakeData(2 * part)
 	at := backendtest.PutObject(t, s, "k", data, -1)
@@ -55,7 +56,7 @@ func TestApplicationCredential(t *testing.T) {
 func startGateway(t *testing.T) Config {
 	t.Helper()
 	g := testenv.RGW(t)
-	c := config(Credentials{AuthURL: g.SwiftAuth, Version: 1, User: g.SwiftUser, Key: backends.Secret(g.SwiftKey)})
+	c := config(Credentials{AuthURL: g.SwiftAuth, Version: 1, User: g.SwiftUser, Key: secret.Text(g.SwiftKey)})
 	c.NoReplace = false
 	return c
 }

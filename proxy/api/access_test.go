@@ -16,6 +16,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/proxy/access/links"
 	"glimpse/proxy/api/jsonpatch"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/metadef"
 )
@@ -79,7 +80,7 @@ func (n accessNode) newImage(status image.Status, visibility image.Visibility) s
 	if hasData {
 		n.store.Replace(m.ID, []byte("0123456789"))
 		m.Size, m.Status = &size, image.Active
-		m.Locations = []image.Location{{URL: image.Secret("mem://m/" + m.ID), Metadata: map[string]string{"store": "main"}}}
+		m.Locations = []image.Location{{URL: secret.Text("mem://m/" + m.ID), Metadata: map[string]string{"store": "main"}}}
 	}
 	_, err := n.registry.Create(n.t.Context(), m)
 	testkit.Must(n.t, err)

@@ -5,13 +5,13 @@ import (
 	"testing"
 	"uuid"
 
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 )
 
 func TestEncryptionKeyIsDeletedWithImage(t *testing.T) {
 	var deleted []string
 	n := newNode(t, func(c *Config) {
-		c.DeleteKey = func(_ context.Context, id uuid.UUID, token image.Secret) error {
+		c.DeleteKey = func(_ context.Context, id uuid.UUID, token secret.Text) error {
 			deleted = append(deleted, id.String()+" "+token.Reveal())
 			return nil
 		}

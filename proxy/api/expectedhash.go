@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"glimpse/proxy/access/policy"
-	"glimpse/registry"
 	"glimpse/registry/image"
 
 	"github.com/valyala/fasthttp"
@@ -36,7 +35,7 @@ func (r *request) dropInheritedHash(m *image.Image) {
 // protections don't cover these actions: a Glance's file knows none of these names, and would forbid them by its rule
 // for all other properties. An expected hash can only refuse a file, and the other hashes reveal no secret.
 func servesVerification(name string, action policy.PropertyAction) bool {
-	isResult := name == image.VerifiedHashProperty || name == registry.UploadedHashProperty
+	isResult := name == image.VerifiedHashProperty || name == image.UploadedHashProperty
 	return name == image.ExpectedHashProperty || isResult && action == policy.ReadProperty
 }
 
@@ -61,7 +60,7 @@ func settleExpectedHash(before image.Image, m *image.Image) error {
 		return image.Errorf(image.Conflict, "%s can't be set while the image is %s. %s", image.ExpectedHashProperty, m.Status, setHashEarlier)
 	}
 	delete(m.Properties, image.ExpectedHashProperty)
-	known := []image.FileHash{m.VerifiedHash(), image.FileHash(m.Properties[registry.UploadedHashProperty]), m.DataHash()}
+	known := []image.FileHash{m.VerifiedHash(), image.FileHash(m.Properties[image.UploadedHashProperty]), m.DataHash()}
 	//mutate:true TestExpectedHashIsNeverInherited
 	if slices.Contains(known, expected) {
 		return nil

@@ -27,6 +27,7 @@ import (
 	"glimpse/proxy/images/origin"
 	"glimpse/proxy/services/caching"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/periodic"
 	"glimpse/registry/sqlstore/sqltest"
@@ -302,7 +303,7 @@ func (n *node) get(token, path string, headers ...string) response {
 func (n *node) setLocation(id, url string, size int64) error {
 	_, err := n.registry.Update(n.t.Context(), id, func(m *image.Image) error {
 		m.Status, m.Size = image.Active, &size
-		m.Locations = []image.Location{{URL: image.Secret(url), Metadata: map[string]string{"store": "main"}, Status: "active"}}
+		m.Locations = []image.Location{{URL: secret.Text(url), Metadata: map[string]string{"store": "main"}, Status: "active"}}
 		return nil
 	})
 	return err

@@ -6,6 +6,7 @@ import (
 	"uuid"
 
 	"glimpse/proxy/api/view"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 
 	"github.com/valyala/fasthttp"
@@ -103,7 +104,7 @@ func (r *request) deleteEncryptionKey(m image.Image) {
 	}
 	ctx := context.WithoutCancel(r.ctx)
 	if err = r.server.cfg.Deleter.CheckMayDelete(ctx); err == nil { // without the key, the data of the original is lost
-		err = r.server.cfg.DeleteKey(ctx, id, image.Secret(r.header("X-Auth-Token")))
+		err = r.server.cfg.DeleteKey(ctx, id, secret.Text(r.header("X-Auth-Token")))
 	} else {
 		err = errors.Join(err, r.server.cfg.Deleter.NoteKeptKey(ctx, m.ID, id.String()))
 	}

@@ -16,6 +16,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -231,7 +232,7 @@ func TestDownloadOfLostDataGets503(t *testing.T) {
 			_, err := n.registry.Update(t.Context(), id, func(m *image.Image) error {
 				size := int64(1000)
 				m.Status, m.Size = image.Active, &size
-				m.Locations = []image.Location{{URL: image.Secret("mem://m/" + id), Metadata: map[string]string{"store": "main"}, Status: "active"}}
+				m.Locations = []image.Location{{URL: secret.Text("mem://m/" + id), Metadata: map[string]string{"store": "main"}, Status: "active"}}
 				return nil
 			})
 			testkit.Must(t, err)

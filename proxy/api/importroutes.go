@@ -6,6 +6,7 @@ import (
 
 	"glimpse/proxy/images/importing"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 
 	"github.com/valyala/fasthttp"
@@ -85,7 +86,7 @@ func (imp *importRequest) start() (registry.Task, error) {
 	r := imp.request
 	imp.job.Caller = importing.Caller{
 		UserID: r.caller.UserID, ProjectID: r.caller.ProjectID, Roles: r.caller.Roles,
-		RequestID: r.id, Token: image.Secret(r.header("X-Auth-Token")),
+		RequestID: r.id, Token: secret.Text(r.header("X-Auth-Token")),
 	}
 	return r.server.cfg.Import.Import(r.ctx, imp.job)
 }

@@ -22,11 +22,11 @@ import (
 	"glimpse/proxy/images/origin"
 	"glimpse/proxy/reports/notifications"
 	"glimpse/proxy/sending/direct"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 )
 
 var linkOptions = links.Options{
-	Keys: []image.Secret{"for links"}, SwiftKeys: []image.Secret{"for Ironic"}, TempURLLifetime: 5 * time.Minute, MaxLifetime: 2 * time.Hour,
+	Keys: []secret.Text{"for links"}, SwiftKeys: []secret.Text{"for Ironic"}, TempURLLifetime: 5 * time.Minute, MaxLifetime: 2 * time.Hour,
 }
 
 // serviceAuth takes the service token for a list of roles.

@@ -8,6 +8,7 @@ import (
 
 	"glimpse/proxy/api/jsonpatch"
 	"glimpse/proxy/images/operations"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -194,7 +195,7 @@ func (p *patch) replaceLocations(m *image.Image, all []locationInput) error {
 	}
 	for _, input := range all {
 		i := slices.IndexFunc(old, func(l image.Location) bool {
-			return image.WithoutCredentials(l.URL) == image.WithoutCredentials(image.Secret(input.url))
+			return image.WithoutCredentials(l.URL) == image.WithoutCredentials(secret.Text(input.url))
 		})
 		if i < 0 {
 			return image.Errorf(image.Invalid, "Original locations is not empty")

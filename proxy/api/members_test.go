@@ -11,6 +11,7 @@ import (
 	"glimpse/backends/mem"
 	"glimpse/bench/testkit"
 	"glimpse/proxy/images/origin"
+	"glimpse/registry/base/secret"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
@@ -293,7 +294,7 @@ type accountStore struct {
 	readers []string
 }
 
-func (s *accountStore) CreateAsUser(ctx context.Context, _ backends.Secret, key string, size int64) (backends.Writer, error) {
+func (s *accountStore) CreateAsUser(ctx context.Context, _ secret.Text, key string, size int64) (backends.Writer, error) {
 	return s.Create(ctx, key, size)
 }
 

@@ -7,7 +7,7 @@ import (
 	"uuid"
 
 	"glimpse/bench/testkit"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 )
 
 // The key manager and a Glance with staged data work for the original.
@@ -15,7 +15,7 @@ func TestCopyDeletesNothingThroughOtherServices(t *testing.T) {
 	g := newOtherGlance(t, 204)
 	n := newNode(t, func(c *Config) {
 		forwardTo(t, g.URL)(c)
-		c.DeleteKey = func(context.Context, uuid.UUID, image.Secret) error {
+		c.DeleteKey = func(context.Context, uuid.UUID, secret.Text) error {
 			t.Error("the key is deleted")
 			return nil
 		}

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"glimpse/registry"
 	"glimpse/registry/image"
 )
 
@@ -25,7 +24,7 @@ func TestInvalidListsOfBlocksAreRefused(t *testing.T) {
 // Guests on hosts with the disk of a qcow2 image continue when the store has the raw disk.
 func TestDiskStaysTheSameAfterConversion(t *testing.T) {
 	raw := "bb"
-	m := image.Image{HashValue: &raw, Properties: map[string]string{registry.UploadedHashProperty: "sha512:aa"}}
+	m := image.Image{HashValue: &raw, Properties: map[string]string{image.UploadedHashProperty: "sha512:aa"}}
 	for etag, want := range map[string]bool{`"aa-raw"`: false, `"bb"`: false, `"cc-raw"`: true} {
 		if got := isReplaced(m, etag); got != want {
 			t.Errorf("%s: %v", etag, got)

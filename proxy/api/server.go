@@ -32,6 +32,7 @@ import (
 	"glimpse/proxy/upstream"
 	"glimpse/registry"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/base/settings"
 	"glimpse/registry/image"
 
@@ -119,7 +120,7 @@ type Config struct {
 	SendRate *pause.Rate // limits all responses with image data; may be nil
 
 	// DeleteKey deletes an encryption key with the token of the caller; nil: there is no key manager.
-	DeleteKey func(ctx context.Context, id uuid.UUID, token image.Secret) error
+	DeleteKey func(ctx context.Context, id uuid.UUID, token secret.Text) error
 
 	// Catalog returns the Image service in Keystone's catalog. It may be nil.
 	Catalog func() identity.CatalogService

@@ -10,6 +10,7 @@ import (
 	"glimpse/backends/mem"
 	"glimpse/bench/testkit"
 	"glimpse/proxy/images/origin"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -31,7 +32,7 @@ func (n *node) addCopy(id, store string, to *mem.Store, data []byte) {
 	n.t.Helper()
 	to.Replace(id, data)
 	_, err := n.registry.Update(n.t.Context(), id, func(m *image.Image) error {
-		m.Locations = append(m.Locations, image.Location{URL: image.Secret("mem://" + store + "/" + id), Metadata: map[string]string{"store": store}, Status: "active"})
+		m.Locations = append(m.Locations, image.Location{URL: secret.Text("mem://" + store + "/" + id), Metadata: map[string]string{"store": store}, Status: "active"})
 		return nil
 	})
 	testkit.Must(n.t, err)
@@ -156,7 +157,7 @@ func TestStoresOfImageAreInOrderOfWeight(t *testing.T) {
 	id := n.newActiveImage(memberToken, "", []byte("x"))
 	n.addCopy(id, "heavy", heavy, []byte("x"))
 	_, err := n.registry.Update(t.Context(), id, func(m *image.Image) error {
-		m.Locations = append(m.Locations, image.Location{URL: image.Secret("pending://parallel-import/" + id + "/attic"), Metadata: map[string]string{"store": "attic"}, Status: "uploading"})
+		m.Locations = append(m.Locations, image.Location{URL: secret.Text("pending://parallel-import/" + id + "/attic"), Metadata: map[string]string{"store": "attic"}, Status: "uploading"})
 		return nil
 	})
 	testkit.Must(t, err)

@@ -17,6 +17,7 @@ import (
 	"glimpse/proxy/sending/compression"
 	"glimpse/registry"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -110,7 +111,7 @@ func (u *upload) receiveBody(target string, store storeFunc) error {
 	r := u.request
 	data := operations.Upload{
 		Image: u.image, Body: strings.NewReader(""), Announced: u.size, Request: r.uploadRequest(u.size), Store: target,
-		Token: image.Secret(r.header("X-Auth-Token")),
+		Token: secret.Text(r.header("X-Auth-Token")),
 	}
 	if stream := r.http.RequestBodyStream(); stream != nil {
 		b := r.openUploadBody(stream, u.decoder)

@@ -14,6 +14,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/delegate"
 	"glimpse/registry/delegate/delegatetest"
 	"glimpse/registry/image"
@@ -194,7 +195,7 @@ func TestCallWritesOnce(t *testing.T) {
 
 func TestCredentialsStayOnTheirNode(t *testing.T) {
 	p, ctx := newPair(t), t.Context()
-	for _, url := range []image.Secret{"s3://key:hidden@host/b/o", "swift+https://host/o?sig=hidden", "HTTPS://host/hidden", "hidden"} {
+	for _, url := range []secret.Text{"s3://key:hidden@host/b/o", "swift+https://host/o?sig=hidden", "HTTPS://host/hidden", "hidden"} {
 		id := p.create(image.Location{URL: url})
 		changed, err := p.Update(ctx, id, addDisk)
 		testkit.Must(t, err)

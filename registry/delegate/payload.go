@@ -8,16 +8,17 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
-// payload is a value on its way to another node. JSON hides each image.Secret, so the harmless ones travel beside it.
+// payload is a value on its way to another node. JSON hides each secret.Text, so the harmless ones travel beside it.
 type payload struct {
 	Value json.RawMessage
 	URLs  []string // one for each secret, in the order of the fields; "": withheld
 }
 
-var secretType = reflect.TypeFor[image.Secret]()
+var secretType = reflect.TypeFor[secret.Text]()
 
 // pack encodes a value. isComplete is false if the receiver would get another value.
 func pack(value any) (p payload, isComplete bool) {
@@ -28,7 +29,7 @@ func pack(value any) (p payload, isComplete bool) {
 		text := v.String()
 		if v.Type() == secretType {
 			//mutate:false TestCredentialsStayOnTheirNode
-			if !image.IsWithoutSecret(image.Secret(text)) {
+			if !image.IsWithoutSecret(secret.Text(text)) {
 				text = ""
 			}
 			p.URLs = append(p.URLs, text)

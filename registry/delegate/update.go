@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -178,7 +179,7 @@ func restoreURLs(m *image.Image, before image.Image) {
 	}
 }
 
-func urlOf(m image.Image, location int64) image.Secret {
+func urlOf(m image.Image, location int64) secret.Text {
 	if i := slices.IndexFunc(m.Locations, func(l image.Location) bool { return l.ID == location }); i >= 0 {
 		return m.Locations[i].URL
 	}

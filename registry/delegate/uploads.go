@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -19,13 +20,13 @@ type uploadOperations struct {
 
 type object struct {
 	ImageID, Store, Node string
-	At                   image.Secret
+	At                   secret.Text
 }
 
 // step has the arguments for an upload that exists.
 type step struct {
 	Token      string
-	At         image.Secret
+	At         secret.Text
 	Name       registry.PublicName
 	Activation registry.Activation
 	Clean      bool
@@ -114,7 +115,7 @@ func (r *Registry) ReserveStorage(ctx context.Context, q registry.Reservation) (
 }
 
 // SaveLocator implements registry.Uploads.
-func (r *Registry) SaveLocator(ctx context.Context, token string, at image.Secret) error {
+func (r *Registry) SaveLocator(ctx context.Context, token string, at secret.Text) error {
 	return r.saveLocator(ctx, step{Token: token, At: at})
 }
 
@@ -143,12 +144,12 @@ func (r *Registry) AbortUpload(ctx context.Context, token string, clean bool) er
 }
 
 // ReleaseObject implements registry.Uploads.
-func (r *Registry) ReleaseObject(ctx context.Context, imageID, store, node string, at image.Secret) (registry.Upload, error) {
+func (r *Registry) ReleaseObject(ctx context.Context, imageID, store, node string, at secret.Text) (registry.Upload, error) {
 	return r.releaseObject(ctx, object{imageID, store, node, at})
 }
 
 // ReleaseForeign implements registry.Uploads.
-func (r *Registry) ReleaseForeign(ctx context.Context, imageID, store, node string, at image.Secret) (registry.Upload, error) {
+func (r *Registry) ReleaseForeign(ctx context.Context, imageID, store, node string, at secret.Text) (registry.Upload, error) {
 	return r.releaseForeign(ctx, object{imageID, store, node, at})
 }
 

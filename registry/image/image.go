@@ -41,7 +41,7 @@ type Image struct {
 // Location is a place that stores the data of an image.
 type Location struct {
 	ID       int64             // id of the row; 0 before the location is stored
-	URL      Secret            // may hold credentials
+	URL      secret.Text       // may hold credentials
 	Metadata map[string]string // {"store": id} and possibly values from Glance
 	Status   string            // active, pending, uploading, pending_delete, deleted
 }
@@ -136,6 +136,3 @@ func (m Image) OwnerID() string {
 func (m Image) OwnedBy(project string) bool {
 	return project != "" && m.Owner != nil && *m.Owner == project
 }
-
-// Secret is a confidential text, such as a location URL.
-type Secret = secret.Text

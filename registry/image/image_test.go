@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+
+	"glimpse/registry/base/secret"
 )
 
 func TestStatusTransitionsMatchGlance(t *testing.T) {
@@ -93,7 +95,7 @@ func TestCloneSharesNoMemory(t *testing.T) {
 }
 
 func TestSecretIsNotPrinted(t *testing.T) {
-	s := Secret("hunter2")
+	s := secret.Text("hunter2")
 	l := Location{URL: s}
 	j, err := json.Marshal(l)
 	if err != nil {

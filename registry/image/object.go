@@ -7,13 +7,15 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"glimpse/registry/base/secret"
 )
 
 // StoreKey is the key under which the metadata of a location names its store.
 const StoreKey = "store"
 
 // LocationIn returns the location of an object in a store.
-func LocationIn(store string, url Secret) Location {
+func LocationIn(store string, url secret.Text) Location {
 	return Location{URL: url, Metadata: map[string]string{StoreKey: store}}
 }
 
@@ -70,7 +72,7 @@ func (l Location) MayShareObject(o Location) bool {
 }
 
 // ParseObject returns the object of any URL, also of those that no store can open.
-func ParseObject(at Secret) Object {
+func ParseObject(at secret.Text) Object {
 	scheme, rest, ok := strings.Cut(at.Reveal(), "://")
 	if !ok {
 		return Object{Key: at.Reveal()}
@@ -132,17 +134,17 @@ func parseSwift(scheme, rest string) Object {
 
 // WithoutCredentials hides the credentials of S3 and Swift from callers of the API. A Glance of 2026 stores S3
 // locations so.
-func WithoutCredentials(at Secret) Secret {
+func WithoutCredentials(at secret.Text) secret.Text {
 	scheme, rest, _ := strings.Cut(at.Reveal(), "://")
 	kind, _, _ := strings.Cut(strings.ToLower(scheme), "+")
 	if _, address, ok := strings.CutLast(rest, "@"); ok && (kind == "s3" || kind == "swift") {
-		return Secret(scheme + "://" + address)
+		return secret.Text(scheme + "://" + address)
 	}
 	return at
 }
 
 // IsWithoutSecret reports whether a URL may reach other nodes and files. Any part of a web server's URL can be a secret.
-func IsWithoutSecret(url Secret) bool {
+func IsWithoutSecret(url secret.Text) bool {
 	scheme, rest, _ := strings.Cut(url.Reveal(), "://")
 	switch kind, _, _ := strings.Cut(scheme, "+"); kind {
 	case "file", "filesystem", "rbd", "mem":
@@ -154,7 +156,7 @@ func IsWithoutSecret(url Secret) bool {
 }
 
 // LacksCredentials reports whether a URL works only with the credentials in the configuration of its store.
-func LacksCredentials(url Secret) bool {
+func LacksCredentials(url secret.Text) bool {
 	scheme, rest, _ := strings.Cut(url.Reveal(), "://")
 	return (scheme == "s3" || strings.HasPrefix(scheme, "s3+") || scheme == "swift+config") && !strings.Contains(rest, "@")
 }

@@ -1,6 +1,10 @@
 package image
 
-import "testing"
+import (
+	"testing"
+
+	"glimpse/registry/base/secret"
+)
 
 func TestObjectsAreComparedByWhatTheyName(t *testing.T) {
 	const id = "6f1d0c1e-1d2b-4c5d-8e9f-a0b1c2d3e4f5"
@@ -46,7 +50,7 @@ func TestObjectsAreComparedByWhatTheyName(t *testing.T) {
 		{"", "file:///", "", false},
 	} {
 		at := func(url string, n int) Location {
-			l := Location{URL: Secret(url)}
+			l := Location{URL: secret.Text(url)}
 			if n < len(c.stores) {
 				l.Metadata = map[string]string{StoreKey: c.stores[n : n+1]}
 			}
@@ -66,7 +70,7 @@ func FuzzObject(f *testing.F) {
 	f.Add("s3://a:b/c@h:80/f/b/k", "file://localhost/a/../b%2f")
 	f.Add("rbd://f/p/i/snap", "rbd://i")
 	f.Fuzz(func(t *testing.T, a, b string) {
-		la, lb := Location{URL: Secret(a)}, Location{URL: Secret(b)}
+		la, lb := Location{URL: secret.Text(a)}, Location{URL: secret.Text(b)}
 		if la.MayShareObject(lb) != lb.MayShareObject(la) || !la.MayShareObject(la) {
 			t.Errorf("%q and %q: the order matters", a, b)
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -43,7 +44,7 @@ func isInStores(m image.Image, stores []string) bool {
 
 func (f imageFile) entry() *entry {
 	for i, l := range f.Record.Locations {
-		f.Record.Locations[i].URL = image.Secret(f.URLs[l.ID])
+		f.Record.Locations[i].URL = secret.Text(f.URLs[l.ID])
 	}
 	return &entry{ImageFacts: f.ImageFacts, stamp: f.Stamp}
 }

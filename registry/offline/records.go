@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/base/vfs"
 	"glimpse/registry/base/vfs/gate"
 	"glimpse/registry/image"
@@ -28,7 +29,7 @@ type Config struct {
 	FS     vfs.FS
 	Dir    string
 	NodeID string
-	Login  image.Secret  // the URL of the database, and all else that decides what the node reads there
+	Login  secret.Text   // the URL of the database, and all else that decides what the node reads there
 	Epoch  uint32        // of the node's previous start
 	Grace  time.Duration // for how long a confirmed record may be used
 	Lease  time.Duration // max_staleness; see state.Informed
@@ -124,7 +125,7 @@ func (r *Records) SetDatabase(ctx context.Context, id []byte) {
 }
 
 // SetLogin replaces Config.Login. The node then saves all images again, so that a start with the new login can read them.
-func (r *Records) SetLogin(ctx context.Context, login image.Secret) {
+func (r *Records) SetLogin(ctx context.Context, login secret.Text) {
 	c := r.config
 	c.Login = login
 	r.key.Store(new(sync.OnceValues(c.newCipher)))

@@ -12,6 +12,7 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/base/vfs/faultfs"
 	"glimpse/registry/base/vfs/memfs"
 	"glimpse/registry/image"
@@ -93,7 +94,7 @@ func (s *site) compare() {
 func (s *site) create(store string, urls ...string) image.Image {
 	m := image.Image{ID: testkit.ID(s.t), Status: image.Active, Visibility: image.Shared, Size: new(int64(4)), Properties: map[string]string{"os": "a"}}
 	for _, url := range urls {
-		l := image.LocationIn(store, image.Secret(strings.ReplaceAll(url, "ID", m.ID)))
+		l := image.LocationIn(store, secret.Text(strings.ReplaceAll(url, "ID", m.ID)))
 		l.Status = "active"
 		m.Locations = append(m.Locations, l)
 	}

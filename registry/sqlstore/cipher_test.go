@@ -7,6 +7,7 @@ import (
 	"uuid"
 
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 	"glimpse/registry/sqlstore/internal/engine"
@@ -25,7 +26,7 @@ func TestUndecryptableTextIsReturnedUnchanged(t *testing.T) {
 			t.Errorf("%q is read as %q", text, got)
 		}
 	}
-	if _, err := u.Encrypt(image.Secret(strings.Repeat("x", 60000))); image.KindOf(err) != image.Invalid {
+	if _, err := u.Encrypt(secret.Text(strings.Repeat("x", 60000))); image.KindOf(err) != image.Invalid {
 		t.Errorf("a URL that is too long after encryption: %v", err)
 	}
 	for _, k := range []string{"short", dbtest.Key + "0"} {
@@ -42,7 +43,7 @@ func TestURLsAreStoredEncrypted(t *testing.T) {
 		old, err := before.Images.Create(t.Context(), newImageAt("file:///older"))
 		testkit.Must(t, err)
 		db := openSyncedDB(t, Config{URL: url, EncryptionKey: dbtest.Key})
-		for at, want := range map[image.Secret]bool{"file:///older": true, "file:///oldes": false} {
+		for at, want := range map[secret.Text]bool{"file:///older": true, "file:///oldes": false} {
 			if is, err := db.Deletions.IsReferenced(t.Context(), image.Location{URL: at}); err != nil || is != want {
 				t.Errorf("%s: named %v %v", at.Reveal(), is, err)
 			}
@@ -94,7 +95,7 @@ func TestURLsAreStoredEncrypted(t *testing.T) {
 }
 
 // newImageAt returns an active image with this URL.
-func newImageAt(url image.Secret) image.Image {
+func newImageAt(url secret.Text) image.Image {
 	raw, bare := "raw", "bare"
 	return image.Image{
 		ID: uuid.New().String(), Status: image.Active, Visibility: image.Private, DiskFormat: &raw, ContainerFormat: &bare,

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"glimpse/registry"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/sqlstore/internal/engine"
 )
 
@@ -107,7 +107,7 @@ func (db *Inventory) CountLeftovers(ctx context.Context, age time.Duration) (all
 
 // LocationURLs returns the newest URLs with one of the prefixes. The database can't compare encrypted ones, so all
 // are read.
-func (db *Inventory) LocationURLs(ctx context.Context, prefixes []string, holder string, n int) (found []image.Secret, err error) {
+func (db *Inventory) LocationURLs(ctx context.Context, prefixes []string, holder string, n int) (found []secret.Text, err error) {
 	defer db.pool.Observe("location urls")()
 	where := engine.Conditions{{SQL: "l.deleted = 0"}}
 	if !db.urlCipher.HasKey() {

@@ -37,7 +37,7 @@ func testConversion(t *testing.T, r testRegistry) {
 	checkToClean(t, r, original.Token, false)
 	got, err := r.CompleteUpload(t.Context(), up.Token, a)
 	testkit.Must(t, err)
-	if got.Status != image.Active || *got.DiskFormat != "raw" || got.Properties[registry.UploadedHashProperty] != "sha512:ab" || len(got.Locations) != 1 {
+	if got.Status != image.Active || *got.DiskFormat != "raw" || got.Properties[image.UploadedHashProperty] != "sha512:ab" || len(got.Locations) != 1 {
 		t.Errorf("got %+v", got)
 	}
 	checkToClean(t, r, original.Token, true)
@@ -134,7 +134,7 @@ func testReplaceData(t *testing.T, r testRegistry) {
 	setSignature(false)
 	got, err := r.ReplaceData(t.Context(), copies)
 	testkit.Must(t, err)
-	if *got.DiskFormat != "raw" || *got.Size != 99 || len(got.Locations) != 2 || got.Locations[1].URL != "file:///converted-1" || got.Locations[1].Metadata["rack"] != "7" || got.Properties[registry.UploadedHashProperty] != "sha512:ab" {
+	if *got.DiskFormat != "raw" || *got.Size != 99 || len(got.Locations) != 2 || got.Locations[1].URL != "file:///converted-1" || got.Locations[1].Metadata["rack"] != "7" || got.Properties[image.UploadedHashProperty] != "sha512:ab" {
 		t.Errorf("got %+v", got)
 	}
 	for _, l := range got.Locations {

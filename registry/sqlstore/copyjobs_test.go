@@ -10,6 +10,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 )
@@ -56,7 +57,7 @@ var copyJobTests = testGroup{
 			up, err := r.BeginCopy(t.Context(), m.ID, store, "n1")
 			testkit.Must(t, err)
 			_, err = r.CompleteCopy(t.Context(), up.Token, "", func(m *image.Image) error {
-				m.Locations = append(m.Locations, image.LocationIn(store, image.Secret("file:///"+store+"/"+m.ID)))
+				m.Locations = append(m.Locations, image.LocationIn(store, secret.Text("file:///"+store+"/"+m.ID)))
 				return nil
 			})
 			testkit.Must(t, err)

@@ -7,6 +7,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 )
@@ -102,7 +103,7 @@ var lapseTests = testGroup{
 }
 
 // beginExpiredUpload begins an upload and waits until its lease has expired.
-func beginExpiredUpload(t *testing.T, r registry.Registry, locator image.Secret) registry.Upload {
+func beginExpiredUpload(t *testing.T, r registry.Registry, locator secret.Text) registry.Upload {
 	t.Helper()
 	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	up := beginUpload(t, r, m.ID)

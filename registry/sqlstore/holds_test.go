@@ -10,6 +10,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 	"glimpse/registry/sqlstore/internal/engine"
@@ -21,7 +22,7 @@ func holdAndDelete(t *testing.T, db *DB, id string) {
 	format := "raw"
 	m := image.Image{
 		ID: id, Status: image.Active, Visibility: image.Private, DiskFormat: &format, ContainerFormat: &format,
-		Locations: []image.Location{{URL: "file:///" + image.Secret(id)}},
+		Locations: []image.Location{{URL: "file:///" + secret.Text(id)}},
 	}
 	_, err := db.Images.Create(t.Context(), m)
 	if err == nil {

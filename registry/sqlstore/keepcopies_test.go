@@ -10,6 +10,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 	"glimpse/registry/sqlstore/internal/engine"
@@ -27,7 +28,7 @@ func imageInStores(id string, stores ...string) image.Image {
 	m := dbtest.NewQueuedImage()
 	m.ID, m.Status = id, image.Active
 	for i, store := range stores {
-		m.Locations = append(m.Locations, image.LocationIn(store, image.Secret(fmt.Sprint("file:///", i, "/", id))))
+		m.Locations = append(m.Locations, image.LocationIn(store, secret.Text(fmt.Sprint("file:///", i, "/", id))))
 	}
 	return m
 }

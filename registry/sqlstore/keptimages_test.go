@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 )
@@ -24,7 +25,7 @@ func TestOnlyKeptImagesGetCopies(t *testing.T) {
 		}
 		complete := func(token string) error {
 			_, err := kept.CompleteCopy(ctx, token, "", func(m *image.Image) error {
-				m.Locations = append(m.Locations, image.LocationIn("new", image.Secret("file:///new/i-"+token)))
+				m.Locations = append(m.Locations, image.LocationIn("new", secret.Text("file:///new/i-"+token)))
 				return nil
 			})
 			return err

@@ -7,12 +7,13 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 // createLocation returns the id of the location of a new image.
-func createLocation(t *testing.T, r testRegistry, url image.Secret) (imageID string, locationID int64) {
+func createLocation(t *testing.T, r testRegistry, url secret.Text) (imageID string, locationID int64) {
 	t.Helper()
 	m := createImageAt(t, r, map[string]string{"store": "main"}, url)
 	return m.ID, m.Locations[0].ID
@@ -38,7 +39,7 @@ func dueAudits(t *testing.T, r testRegistry, node string, period time.Duration) 
 func testLocationAudits(t *testing.T, r testRegistry) {
 	const none = -time.Hour // every location is due
 	var ids []int64
-	for _, url := range []image.Secret{"file:///a1", "file:///a2", "file:///a3", "file:///a4", "file:///a5"} {
+	for _, url := range []secret.Text{"file:///a1", "file:///a2", "file:///a3", "file:///a4", "file:///a5"} {
 		_, id := createLocation(t, r, url)
 		ids = append(ids, id)
 	}
@@ -130,7 +131,7 @@ func testLocationAudits(t *testing.T, r testRegistry) {
 // testReplaceLocation belongs to uploadTests.
 func testReplaceLocation(t *testing.T, r testRegistry) {
 	for name, uploaded := range map[string]bool{"uploaded": true, "written by Glance": false} {
-		old := image.Secret("file:///damaged-" + name)
+		old := secret.Text("file:///damaged-" + name)
 		var m image.Image
 		if uploaded {
 			m = dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
@@ -145,14 +146,14 @@ func testReplaceLocation(t *testing.T, r testRegistry) {
 		up, err := r.BeginCopy(t.Context(), m.ID, "main", "n1")
 		testkit.Must(t, err)
 		url := "file:///correct-" + name
-		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, image.Secret(url)))
+		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, secret.Text(url)))
 		gone := m.Locations[0]
 		gone.ID += 1000
 		_, err = r.ReplaceLocation(t.Context(), up, gone, activation(url))
 		checkKind(t, err, image.Conflict)
 		got, err := r.ReplaceLocation(t.Context(), up, m.Locations[0], activation(url))
 		testkit.Must(t, err)
-		if len(got.Locations) != 1 || got.Locations[0].URL != image.Secret(url) || got.Locations[0].ID == m.Locations[0].ID || got.Status != image.Active {
+		if len(got.Locations) != 1 || got.Locations[0].URL != secret.Text(url) || got.Locations[0].ID == m.Locations[0].ID || got.Status != image.Active {
 			t.Errorf("%s: %+v", name, got)
 		}
 		if p, ok, err := r.LoadPin(t.Context(), got.Locations[0].ID); err != nil || !ok || p.Validator != "etag" || p.Corrupt {
@@ -163,7 +164,7 @@ func testReplaceLocation(t *testing.T, r testRegistry) {
 		}
 		clean, err := r.UploadsToClean(t.Context(), 100, registry.StoreAccess{})
 		testkit.Must(t, err)
-		if slices.ContainsFunc(clean, func(u registry.Upload) bool { return u.Locator == old || u.Locator == image.Secret(url) }) {
+		if slices.ContainsFunc(clean, func(u registry.Upload) bool { return u.Locator == old || u.Locator == secret.Text(url) }) {
 			t.Errorf("%s: the reaper gets %v", name, clean)
 		}
 		_, err = r.ReplaceLocation(t.Context(), up, got.Locations[0], activation(url+"2"))
@@ -172,7 +173,7 @@ func testReplaceLocation(t *testing.T, r testRegistry) {
 		up, err = r.BeginCopy(t.Context(), m.ID, "main", "n1")
 		testkit.Must(t, err)
 		got, err = r.ReplaceLocation(t.Context(), up, image.Location{}, activation(url+"3"))
-		if testkit.Must(t, err); len(got.Locations) != 2 || got.Locations[0].URL != image.Secret(url) {
+		if testkit.Must(t, err); len(got.Locations) != 2 || got.Locations[0].URL != secret.Text(url) {
 			t.Errorf("%s: without an old location, the image has %+v", name, got.Locations)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 )
@@ -17,7 +18,7 @@ var locationTests = testGroup{
 		createImageAt(t, r, nil, "filesystem:///b%c/d_e/2", "file:///B%C/D_E/capitals", "file:///b%c/d_e/3")
 		deleteImage(t, r, gone.ID)
 		prefixes := []string{"file:///b%c/d_e/", "filesystem:///b%c/d_e/"}
-		for n, want := range map[int][]image.Secret{
+		for n, want := range map[int][]secret.Text{
 			9: {"file:///b%c/d_e/3", "filesystem:///b%c/d_e/2", "file:///b%c/d_e/1"},
 			1: {"file:///b%c/d_e/3"},
 		} {
@@ -39,7 +40,7 @@ var locationTests = testGroup{
 		_, err = r.CompleteUpload(t.Context(), up.Token, a)
 		testkit.Must(t, err)
 		got, err = r.LocationURLs(t.Context(), prefixes, "some-node", 9)
-		if err != nil || !slices.Equal(got, []image.Secret{"file:///b%c/d_e/held"}) {
+		if err != nil || !slices.Equal(got, []secret.Text{"file:///b%c/d_e/held"}) {
 			t.Errorf("a node with one image: %d URLs, %v", len(got), err)
 		}
 	},
@@ -67,7 +68,7 @@ var locationTests = testGroup{
 }
 
 // createImageAt makes an active image with one location for each URL.
-func createImageAt(t *testing.T, r registry.Registry, metadata map[string]string, urls ...image.Secret) image.Image {
+func createImageAt(t *testing.T, r registry.Registry, metadata map[string]string, urls ...secret.Text) image.Image {
 	t.Helper()
 	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	return updateImage(t, r, m.ID, func(m *image.Image) {

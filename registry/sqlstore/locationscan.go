@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/engine"
 	"glimpse/registry/sqlstore/internal/urlcipher"
@@ -151,12 +152,12 @@ func (db *Deletions) scanLocations(ctx context.Context, which engine.Clause) (*l
 }
 
 // hash is the same for all URLs that may name one object; see image.Location.MayShareObject.
-func (s *locationScan) hash(url image.Secret) uint64 {
+func (s *locationScan) hash(url secret.Text) uint64 {
 	return maphash.String(s.seed, image.ParseObject(url).Key)
 }
 
 // rowsOf returns the rows up to the anchor that may name the object.
-func (s *locationScan) rowsOf(url image.Secret) []int64 {
+func (s *locationScan) rowsOf(url secret.Text) []int64 {
 	hash, rows := s.hash(url), slices.Clone(s.open)
 	i, _ := slices.BinarySearchFunc(s.keys, hash, func(k rowKey, hash uint64) int { return cmp.Compare(k.hash, hash) })
 	for ; i < len(s.keys) && s.keys[i].hash == hash; i++ {
@@ -167,7 +168,7 @@ func (s *locationScan) rowsOf(url image.Secret) []int64 {
 
 // scannedRows returns a condition on the locations l that includes all rows of the object. Without a usable scan, that is all rows.
 // batch may be nil.
-func (w *writer) scannedRows(url image.Secret, batch *locationScan) engine.Clause {
+func (w *writer) scannedRows(url secret.Text, batch *locationScan) engine.Clause {
 	all, shared := engine.Clause{SQL: "1 = 1"}, &w.db.scans
 	scan := shared.valid()
 	//mutate:false TestSingleDeletionReadsAllLocations

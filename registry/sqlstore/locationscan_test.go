@@ -9,6 +9,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 )
@@ -31,7 +32,7 @@ func shareScan(t *testing.T, db *DB) context.Context {
 	return ctx
 }
 
-func checkReferenced(ctx context.Context, t *testing.T, db *DB, url image.Secret, want bool) {
+func checkReferenced(ctx context.Context, t *testing.T, db *DB, url secret.Text, want bool) {
 	t.Helper()
 	if is, err := db.Deletions.IsReferenced(ctx, image.LocationIn("main", url)); err != nil || is != want {
 		t.Errorf("%s is in use: %t, want %t: %v", url.Reveal(), is, want, err)
@@ -64,7 +65,7 @@ func TestSharedScanFindsLaterLocations(t *testing.T) {
 		ctx := shareScan(t, db)
 		checkReferenced(ctx, t, db, "file:///store/i1.", true)
 		checkReferenced(ctx, t, db, "file://localhost/store/%691.", true)
-		for url, change := range map[image.Secret]string{
+		for url, change := range map[secret.Text]string{
 			"file:///store/new":      insertLocationRow(1000, "file:///store/new"),
 			"file:///store/late":     insertLocationRow(gap, "file:///store/late"),
 			"file:///store/reserved": "UPDATE image_locations SET value = 'file:///store/reserved', deleted = 0, status = 'active' WHERE id = 5",

@@ -11,6 +11,7 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/metadef"
 	"glimpse/registry/sqlstore/internal/dbtest"
@@ -99,7 +100,7 @@ func testOnlyOneUploadGetsName(t *testing.T, dsns []string) {
 	servers := []*DB{openSyncedDB(t, Config{URL: dsns[0]}), openDB(t, Config{URL: dsns[1]})}
 	for range 30 {
 		id := activeImage(t, servers[0].Registry, "file:///first/"+engine.NewToken()).ID
-		name := registry.PublicName{URL: image.Secret("file:///second/" + id)}
+		name := registry.PublicName{URL: secret.Text("file:///second/" + id)}
 		var tokens []string
 		for _, db := range servers {
 			up, err := db.Uploads.BeginCopy(t.Context(), id, "second", "node")

@@ -6,6 +6,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -15,8 +16,8 @@ func beginNamedCopy(t *testing.T, r registry.Registry, imageID, store string) (r
 	up, err := r.BeginCopy(t.Context(), imageID, store, "n1")
 	testkit.Must(t, err)
 	public := "swift+config://ref1/glance/" + imageID
-	testkit.Must(t, r.SaveLocator(t.Context(), up.Token, image.Secret(public+"."+up.Token)))
-	return up, registry.PublicName{URL: image.Secret(public), Identity: up.Token}
+	testkit.Must(t, r.SaveLocator(t.Context(), up.Token, secret.Text(public+"."+up.Token)))
+	return up, registry.PublicName{URL: secret.Text(public), Identity: up.Token}
 }
 
 func checkNameInUse(t *testing.T, err error) {

@@ -6,6 +6,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 )
@@ -27,7 +28,7 @@ func TestReaperGetsNoPermissionForNeededData(t *testing.T) {
 			testkit.Must(t, err)
 			up, err := db.Uploads.BeginUpload(ctx, id, "main", "n1")
 			testkit.Must(t, err)
-			at := image.Secret("file:///" + id + "-" + up.Token)
+			at := secret.Text("file:///" + id + "-" + up.Token)
 			testkit.Must(t, db.Uploads.SaveLocator(ctx, up.Token, at))
 			expectKept("running", up.Token, registry.UploadLive)
 			_, err = db.Uploads.CompleteUpload(ctx, up.Token, registry.Activation{Size: 1, URL: at})
@@ -53,7 +54,7 @@ func TestReaperGetsNoPermissionForDataOfOtherImage(t *testing.T) {
 		testkit.Must(t, err)
 		up, err := db.Uploads.BeginUpload(ctx, m.ID, "main", "n1")
 		testkit.Must(t, err)
-		at := image.Secret("file:///first-" + up.Token)
+		at := secret.Text("file:///first-" + up.Token)
 		testkit.Must(t, db.Uploads.SaveLocator(ctx, up.Token, at))
 		_, err = db.Uploads.CompleteUpload(ctx, up.Token, registry.Activation{Size: 1, URL: at})
 		testkit.Must(t, err)
@@ -117,7 +118,7 @@ func TestTrialGetsNoPermissionForDeadUpload(t *testing.T) {
 			m := dbtest.CreateImage(t, db.Registry, dbtest.NewQueuedImage())
 			up, err := db.Uploads.BeginUpload(ctx, m.ID, "main", "n1")
 			testkit.Must(t, err)
-			testkit.Must(t, db.Uploads.SaveLocator(ctx, up.Token, image.Secret("file:///"+m.ID+"-"+up.Token)))
+			testkit.Must(t, db.Uploads.SaveLocator(ctx, up.Token, secret.Text("file:///"+m.ID+"-"+up.Token)))
 			dbtest.ExecAll(t, db.pool, "UPDATE glimpse_uploads SET lease_until = 1")
 			may, err := openDB(t, Config{URL: url, Trial: isTrial}).Deletions.ReapUpload(ctx, up.Token)
 			status := dbtest.GetImage(t, db.Registry, m.ID).Status

@@ -9,6 +9,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 	"glimpse/registry/sqlstore/internal/engine"
@@ -261,7 +262,7 @@ func TestPurgeEndsOnlyOldDeletionsOfUnfoundFiles(t *testing.T) {
 		for id, node := range map[string]string{
 			"lost": registry.UnknownNode, "restorable": registry.UnknownNode, "found": "n1",
 		} {
-			at := image.Secret("file:///images/" + id)
+			at := secret.Text("file:///images/" + id)
 			_, err := db.Images.Create(ctx, image.Image{
 				ID: id, Status: image.Active, Visibility: image.Private, Locations: []image.Location{{URL: at}},
 			})

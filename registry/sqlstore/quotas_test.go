@@ -9,6 +9,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 )
@@ -163,7 +164,7 @@ func reserve(t *testing.T, r registry.Registry, q registry.Reservation) (granted
 
 func activate(t *testing.T, r registry.Registry, up registry.Upload, size int64) image.Image {
 	t.Helper()
-	m, err := r.CompleteUpload(t.Context(), up.Token, registry.Activation{Size: size, HashAlgo: "sha512", HashValue: up.Token, URL: image.Secret("file:///" + up.Token), Key: up.Token})
+	m, err := r.CompleteUpload(t.Context(), up.Token, registry.Activation{Size: size, HashAlgo: "sha512", HashValue: up.Token, URL: secret.Text("file:///" + up.Token), Key: up.Token})
 	testkit.Must(t, err)
 	return m
 }

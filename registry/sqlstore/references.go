@@ -6,12 +6,13 @@ import (
 	"strings"
 
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // ReleaseObject records that an image does not need an object any more.
-func (db *Deletions) ReleaseObject(ctx context.Context, imageID, store, node string, at image.Secret) (up registry.Upload, err error) {
+func (db *Deletions) ReleaseObject(ctx context.Context, imageID, store, node string, at secret.Text) (up registry.Upload, err error) {
 	err = db.write(ctx, "release object", func(w *writer) (err error) {
 		up, err = w.releaseObject(imageID, store, node, at)
 		return err
@@ -19,7 +20,7 @@ func (db *Deletions) ReleaseObject(ctx context.Context, imageID, store, node str
 	return up, err
 }
 
-func (w *writer) releaseObject(imageID, store, node string, at image.Secret) (registry.Upload, error) {
+func (w *writer) releaseObject(imageID, store, node string, at secret.Text) (registry.Upload, error) {
 	all, err := w.db.uploadsOf(w.Ctx, w, imageID, registry.UploadDone, registry.UploadFailed)
 	if err != nil {
 		return registry.Upload{}, err
@@ -37,7 +38,7 @@ func (w *writer) releaseObject(imageID, store, node string, at image.Secret) (re
 }
 
 // ReleaseForeign records that an image does not need an object any more that a user has named.
-func (db *Deletions) ReleaseForeign(ctx context.Context, imageID, store, node string, at image.Secret) (up registry.Upload, err error) {
+func (db *Deletions) ReleaseForeign(ctx context.Context, imageID, store, node string, at secret.Text) (up registry.Upload, err error) {
 	err = db.write(ctx, "release foreign object", func(w *writer) error {
 		all, err := db.uploadsOf(ctx, w, imageID, registry.UploadForeign)
 		if i := slices.IndexFunc(all, func(up registry.Upload) bool { return up.Locator == at }); i >= 0 {
@@ -51,7 +52,7 @@ func (db *Deletions) ReleaseForeign(ctx context.Context, imageID, store, node st
 }
 
 // AddOrphan records an object to which no location refers.
-func (db *Deletions) AddOrphan(ctx context.Context, imageID, store, node string, at image.Secret) error {
+func (db *Deletions) AddOrphan(ctx context.Context, imageID, store, node string, at secret.Text) error {
 	return db.write(ctx, "note orphan", func(w *writer) error {
 		up, err := w.releaseObject(imageID, store, node, at)
 		if err == nil {
@@ -62,7 +63,7 @@ func (db *Deletions) AddOrphan(ctx context.Context, imageID, store, node string,
 }
 
 // AdoptObject records an object that another service has written as a complete upload.
-func (db *Deletions) AdoptObject(ctx context.Context, imageID, store, node string, at image.Secret) error {
+func (db *Deletions) AdoptObject(ctx context.Context, imageID, store, node string, at secret.Text) error {
 	known, err := db.uploadsOf(ctx, db.pool, imageID, registry.UploadDone)
 	if err != nil {
 		return db.pool.Wrap(ctx, "adopt object", err)
@@ -76,7 +77,7 @@ func (db *Deletions) AdoptObject(ctx context.Context, imageID, store, node strin
 	})
 }
 
-func (w *writer) insertEndedUpload(state registry.UploadState, imageID, store, node string, at image.Secret) registry.Upload {
+func (w *writer) insertEndedUpload(state registry.UploadState, imageID, store, node string, at secret.Text) registry.Upload {
 	token := engine.NewToken()
 	w.Exec("INSERT INTO glimpse_uploads (token, image_id, store, node, first, locator, state, lease_until) VALUES (?, ?, ?, ?, ?, ?, ?, "+w.db.dialect.CurrentTime()+")",
 		token, imageID, store, node, false, w.encrypt(at), string(state))

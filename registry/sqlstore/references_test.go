@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 )
@@ -26,14 +27,14 @@ func TestObjectIsReferencedUnderOtherURLs(t *testing.T) {
 				{"rbd://" + id, "rbd://f/images/" + id + "/snap", true},
 				{"swift+config://ref1/images/" + id, "swift+https://p%3Au:k@keystone/v3/images/" + id, true},
 			} {
-				m, err := db.Images.Create(t.Context(), newImageAt(image.Secret(c.stored)))
+				m, err := db.Images.Create(t.Context(), newImageAt(secret.Text(c.stored)))
 				testkit.Must(t, err)
-				at := image.LocationIn("main", image.Secret(c.removed))
+				at := image.LocationIn("main", secret.Text(c.removed))
 				if is, err := db.Deletions.IsReferenced(t.Context(), at); err != nil || is != c.want {
 					t.Errorf("%s for %s, encrypted=%t: %v %v", c.removed, c.stored, encryptionKey != "", is, err)
 				}
 				// The upload of the image is found too.
-				testkit.Must(t, db.Deletions.AdoptObject(t.Context(), m.ID, "main", "n1", image.Secret(c.stored)))
+				testkit.Must(t, db.Deletions.AdoptObject(t.Context(), m.ID, "main", "n1", secret.Text(c.stored)))
 				if found, err := db.Uploads.MarkForDeletion(t.Context(), m.ID, at); err != nil || found != c.want {
 					t.Errorf("the upload of %s for %s: %v %v", c.removed, c.stored, found, err)
 				}

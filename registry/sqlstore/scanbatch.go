@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/engine"
 )
@@ -38,7 +39,7 @@ type scanBatches struct {
 	wasShared bool
 }
 
-func (s *scanBatches) join(urls []image.Secret) *scanBatch {
+func (s *scanBatches) join(urls []secret.Text) *scanBatch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.next == nil || len(s.next.keys) >= maxBatchKeys {
@@ -70,7 +71,7 @@ func (s *scanBatches) gather(ctx context.Context, b *scanBatch, asked time.Time)
 
 // scanFor precedes a transaction that searches for the users of these objects, and returns its writer.scan. One scan
 // runs at a time, and the waiting callers hold no connection.
-func (db *Deletions) scanFor(ctx context.Context, urls ...image.Secret) (*locationScan, error) {
+func (db *Deletions) scanFor(ctx context.Context, urls ...secret.Text) (*locationScan, error) {
 	if usesSharedScan(ctx) || len(urls) == 0 {
 		return nil, db.prepareScan(ctx)
 	}
@@ -115,13 +116,13 @@ func (db *Deletions) scanBatch(ctx context.Context, b *scanBatch, asked time.Tim
 
 // scanForUpload is scanFor for the objects of an upload.
 func (db *Deletions) scanForUpload(ctx context.Context, token string) (*locationScan, error) {
-	var urls []image.Secret
+	var urls []secret.Text
 	if !usesSharedScan(ctx) {
 		up, name, err := db.uploads.LoadUpload(ctx, token)
 		if err != nil && image.KindOf(err) != image.Gone {
 			return nil, err
 		}
-		urls = slices.DeleteFunc([]image.Secret{up.Locator, name.URL}, func(url image.Secret) bool { return url == "" })
+		urls = slices.DeleteFunc([]secret.Text{up.Locator, name.URL}, func(url secret.Text) bool { return url == "" })
 	}
 	return db.scanFor(ctx, urls...)
 }

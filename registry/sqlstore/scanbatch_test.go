@@ -10,6 +10,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 )
@@ -78,7 +79,7 @@ func TestBatchFindsLocationsThatChangeAfterItsScan(t *testing.T) {
 			"UPDATE image_locations SET value = 'file:///copy', deleted = 0 WHERE id = 5")
 		testkit.Must(t, db.write(t.Context(), "test", func(w *writer) error {
 			w.scan = scan
-			for _, url := range []image.Secret{"file:///new", "file:///copy", "file:///store/i1."} {
+			for _, url := range []secret.Text{"file:///new", "file:///copy", "file:///store/i1."} {
 				if used, _, err := w.findUsers("", image.Location{URL: url}); !used {
 					t.Errorf("%s is unused: %v", url.Reveal(), err)
 				}

@@ -6,6 +6,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 	"glimpse/registry/sqlstore/internal/engine"
@@ -20,7 +21,7 @@ func stage(t *testing.T, r registry.Registry, url string) registry.StagedUpload 
 	up, err := r.BeginStaging(t.Context(), m.ID, "main", "n1")
 	testkit.Must(t, err)
 	checkStatus(t, r, m.ID, image.Uploading)
-	testkit.Must(t, r.SaveLocator(t.Context(), up.Token, image.Secret(url)))
+	testkit.Must(t, r.SaveLocator(t.Context(), up.Token, secret.Text(url)))
 	got, err := r.CompleteStaging(t.Context(), up.Token, activation(url), []byte(`{"a":1}`), func(m *image.Image) error {
 		m.Properties[registry.StageHostProperty] = "http://n1"
 		return nil

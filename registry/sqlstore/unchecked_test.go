@@ -7,12 +7,13 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
 // testUncheckedLocations needs a registry without other images with a hash.
 func testUncheckedLocations(t *testing.T, r testRegistry) {
-	add := func(url image.Secret, visibility image.Visibility) (string, int64) {
+	add := func(url secret.Text, visibility image.Visibility) (string, int64) {
 		id, location := createLocation(t, r, url)
 		_, err := r.Update(t.Context(), id, func(m *image.Image) error {
 			m.Status, m.Visibility, m.Checksum = image.Active, visibility, new("0123456789abcdef0123456789abcdef")

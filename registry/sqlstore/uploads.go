@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/engine"
 )
@@ -96,7 +97,7 @@ func (w *writer) insertLiveUpload(token, imageID, store, node string, isFirst bo
 }
 
 // SaveLocator stores the URL of the object.
-func (db *Uploads) SaveLocator(ctx context.Context, token string, at image.Secret) error {
+func (db *Uploads) SaveLocator(ctx context.Context, token string, at secret.Text) error {
 	locator, err := db.urlCipher.Encrypt(at) // it may contain credentials
 	if err = cmp.Or(registry.CheckText("Location", at.Reveal(), 65535), err); err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 
@@ -285,7 +286,7 @@ var uploadTests = testGroup{
 				t.Errorf("holder of location %d: %q %v", i, node, err)
 			}
 		}
-		mark := func(id string, at image.Secret, want bool) {
+		mark := func(id string, at secret.Text, want bool) {
 			t.Helper()
 			if found, err := r.MarkForDeletion(t.Context(), id, image.Location{URL: at}); err != nil || found != want {
 				t.Errorf("MarkForDeletion: %v %v", found, err)
@@ -395,7 +396,7 @@ func beginUpload(t *testing.T, r registry.Registry, id string) registry.Upload {
 
 func activation(url string) registry.Activation {
 	return registry.Activation{
-		Size: 5, VirtualSize: new(int64(9)), Checksum: "c", HashAlgo: "sha512", HashValue: "h", URL: image.Secret(url),
+		Size: 5, VirtualSize: new(int64(9)), Checksum: "c", HashAlgo: "sha512", HashValue: "h", URL: secret.Text(url),
 		Metadata: map[string]string{"store": "main"}, Validator: "etag", Node: "n1", Key: "c:" + url, Segments: [][]byte{{1, 0}, {255}},
 	}
 }
@@ -431,7 +432,7 @@ func reap(t *testing.T, r registry.Registry, token string, want bool) {
 // addLocation adds a location to an image, as a copy does.
 func addLocation(url string) func(*image.Image) error {
 	return func(m *image.Image) error {
-		m.Locations = append(m.Locations, image.Location{URL: image.Secret(url), Status: string(image.Active)})
+		m.Locations = append(m.Locations, image.Location{URL: secret.Text(url), Status: string(image.Active)})
 		return nil
 	}
 }
@@ -440,7 +441,7 @@ func activeImage(t *testing.T, r registry.Registry, url string) image.Image {
 	t.Helper()
 	m := dbtest.NewQueuedImage()
 	m.Status = image.Active
-	m.Locations = []image.Location{{URL: image.Secret(url), Status: string(image.Active)}}
+	m.Locations = []image.Location{{URL: secret.Text(url), Status: string(image.Active)}}
 	return dbtest.CreateImage(t, r, m)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/engine"
 	"glimpse/registry/sqlstore/internal/leases"
@@ -73,7 +74,7 @@ func (db *core) runStatement(ctx context.Context, op, query string, args ...any)
 }
 
 // encrypt returns the text of a URL for the database.
-func (w *writer) encrypt(url image.Secret) string {
+func (w *writer) encrypt(url secret.Text) string {
 	text, err := w.db.urlCipher.Encrypt(url)
 	w.Fail(err)
 	return text

@@ -24,6 +24,7 @@ import (
 	"glimpse/cmd/glimpse/node"
 	"glimpse/cmd/glimpse/ops/doctor"
 	"glimpse/cmd/glimpse/setup/adopt"
+	"glimpse/registry/base/usertext"
 
 	"github.com/google/renameio/v2"
 )
@@ -243,7 +244,7 @@ func (r *adoptReport) list(title string, lines []string) {
 	}
 	fmt.Fprintln(r, title)
 	for _, line := range lines {
-		fmt.Fprintln(r, "  -", printable(line))
+		fmt.Fprintln(r, "  -", usertext.Line(line))
 	}
 	r.problems += len(lines)
 }

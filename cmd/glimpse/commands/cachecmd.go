@@ -13,12 +13,14 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"glimpse/cachestore/auditing"
 	"glimpse/cmd/glimpse/commands/imagenames"
 	"glimpse/cmd/glimpse/commands/progress"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/node/storage"
 	"glimpse/cmd/glimpse/ops/opsapi"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/usertext"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 )
@@ -204,7 +206,7 @@ func (c cacheRemove) Run(ctx context.Context, out io.Writer) error {
 	if found, err := c.withUpstreamNode(ctx, func(n *opsapi.Client) error {
 		missing, err := n.RemoveCachedImages(ctx, c.Images)
 		if len(missing) > 0 {
-			fmt.Fprintln(out, "not in the cache of this node:", printable(strings.Join(missing, ", ")))
+			fmt.Fprintln(out, "not in the cache of this node:", usertext.Line(strings.Join(missing, ", ")))
 		}
 		if !c.All && len(missing) == len(c.Images) && !slices.ContainsFunc(missing, image.IsID) {
 			fmt.Fprintln(out, "a node without a database knows no names; glimpse image list shows the ids")
@@ -275,7 +277,7 @@ func (c cacheVerify) Run(ctx context.Context, out io.Writer) error {
 		switch {
 		case err != nil:
 			return err
-		case v == opsapi.CacheVerification{}:
+		case v == auditing.Progress{}:
 			return errors.New("the node was restarted. It continues the verification; see glimpse service list")
 		}
 		r := v.Result

@@ -9,6 +9,7 @@ import (
 
 	"glimpse/cmd/glimpse/node/storage"
 	"glimpse/cmd/glimpse/ops/opsapi"
+	"glimpse/registry/base/usertext"
 	"glimpse/registry/sqlstore"
 
 	"github.com/dustin/go-humanize"
@@ -47,7 +48,7 @@ func (c cacheList) Run(ctx context.Context, out io.Writer) error {
 		}
 		t := newTable(out, "id", "name", "state", "size", "hits", "last read", "nodes")
 		for _, r := range rows {
-			cells := []any{r.ID, printable(r.Name), r.describeState()}
+			cells := []any{r.ID, usertext.Line(r.Name), r.describeState()}
 			if r.Size != nil {
 				cells = append(cells, humanize.IBytes(uint64(*r.Size)), *r.Hits, r.LastRead.Format(time.DateTime), strings.Join(r.Nodes, "\n"))
 			}

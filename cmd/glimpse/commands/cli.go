@@ -148,9 +148,6 @@ func newParser(commands any, in *os.File, out, errs io.Writer, exit func(int)) *
 		kong.Bind(in))...)
 }
 
-// printable returns text of users or of other services for one line of output.
-func printable(text string) string { return usertext.Line(text) }
-
 // opsFlags select the node of the configuration, or a node on another machine.
 type opsFlags struct {
 	configFlags

@@ -15,6 +15,7 @@ import (
 	"glimpse/cmd/glimpse/ops/diagnosis"
 	"glimpse/cmd/glimpse/ops/opsapi"
 	"glimpse/cmd/glimpse/ops/status"
+	"glimpse/registry/base/usertext"
 )
 
 // checkFlag lets scripts notice problems. Without it, the commands succeed whenever the node answers.
@@ -111,16 +112,16 @@ func printStatus(out io.Writer, v clusterView) error {
 			cmp.Or(n.Peer, "-"), cmp.Or(n.API, "-"), doing,
 		}
 		for i := range cells {
-			cells[i] = printable(cells[i])
+			cells[i] = usertext.Line(cells[i])
 		}
 		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
 	fmt.Fprintf(w, "cluster %s, as seen by node %s\n", v.Label, v.Self)
 	for _, p := range v.Problems {
-		fmt.Fprintln(w, printable("problem on "+strings.Join(p.Nodes, ", ")+": "+p.Text))
+		fmt.Fprintln(w, usertext.Line("problem on "+strings.Join(p.Nodes, ", ")+": "+p.Text))
 	}
 	for _, n := range v.Notes {
-		fmt.Fprintln(w, printable("note on "+strings.Join(n.Nodes, ", ")+": "+n.Text))
+		fmt.Fprintln(w, usertext.Line("note on "+strings.Join(n.Nodes, ", ")+": "+n.Text))
 	}
 	return w.Flush()
 }
@@ -144,7 +145,7 @@ func (c clusterForgetCmd) Run(ctx context.Context, out io.Writer) error {
 	return c.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
 		forgotten, err := n.ForgetNodes(ctx, c.Nodes, c.Zone)
 		for _, m := range forgotten {
-			fmt.Fprintln(out, printable("forgot node "+m.Name+" ("+m.ID+")"))
+			fmt.Fprintln(out, usertext.Line("forgot node "+m.Name+" ("+m.ID+")"))
 		}
 		return err
 	})

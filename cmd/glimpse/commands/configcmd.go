@@ -10,6 +10,7 @@ import (
 
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/ops/opsapi"
+	"glimpse/registry/base/usertext"
 )
 
 type configCmd struct {
@@ -37,9 +38,9 @@ func (c configCmd) Run(ctx context.Context, out io.Writer) error {
 	}
 	var b strings.Builder
 	whose := map[bool]string{true: "the running node", false: "the next start"}[s.Running]
-	fmt.Fprintf(&b, "# settings of %s, with %s\n", whose, printable(cmp.Or(s.File, "no file")))
+	fmt.Fprintf(&b, "# settings of %s, with %s\n", whose, usertext.Line(cmp.Or(s.File, "no file")))
 	for _, k := range s.Settings {
-		fmt.Fprintf(&b, "%-64s # %s\n", printable(k.Key+": "+cmp.Or(k.Value, `""`)), printable(k.Source))
+		fmt.Fprintf(&b, "%-64s # %s\n", usertext.Line(k.Key+": "+cmp.Or(k.Value, `""`)), usertext.Line(k.Source))
 	}
 	_, err = io.WriteString(out, b.String())
 	return err

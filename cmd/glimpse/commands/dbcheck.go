@@ -12,6 +12,7 @@ import (
 	"glimpse/cmd/glimpse/node/storage"
 	"glimpse/proxy/services/consistency"
 	"glimpse/registry"
+	"glimpse/registry/base/usertext"
 )
 
 type dbCheck struct {
@@ -154,7 +155,7 @@ func (r checkReport) print(out io.Writer) {
 		fmt.Fprintln(out, "there are more unused objects or damaged locations than one check lists; resolve these, and check again")
 	}
 	if len(r.MissingStores) > 0 {
-		fmt.Fprintln(out, "images use stores that are missing in this configuration:", printable(strings.Join(r.MissingStores, ", ")))
+		fmt.Fprintln(out, "images use stores that are missing in this configuration:", usertext.Line(strings.Join(r.MissingStores, ", ")))
 	}
 	if r.Paused != "" {
 		fmt.Fprintln(out, r.Paused)

@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"glimpse/cmd/glimpse/node/storage"
+	"glimpse/registry/base/usertext"
 	"glimpse/registry/sqlstore"
 )
 
@@ -35,7 +36,7 @@ func reportKeptKeys(ctx context.Context, out io.Writer, db *sqlstore.DB) error {
 	fmt.Fprintln(out, "These encryption keys of deleted images have stayed in the key manager. "+
 		"An image can name any key, so let a member of the project run: openstack secret delete KEY")
 	for _, k := range keys {
-		_, err := fmt.Fprintf(out, "key %s, image %s, project %s\n", k.KeyID, k.ImageID, printable(k.Project))
+		_, err := fmt.Fprintf(out, "key %s, image %s, project %s\n", k.KeyID, k.ImageID, usertext.Line(k.Project))
 		if err != nil {
 			return err
 		}

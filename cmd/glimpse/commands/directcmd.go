@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/ops/opsapi"
+	"glimpse/registry/base/usertext"
 )
 
 type directRetryCmd struct{ opsFlags }
@@ -18,7 +19,7 @@ func (c directRetryCmd) Run(ctx context.Context, out io.Writer) error {
 			return err
 		}
 		if len(silent) > 0 {
-			return fmt.Errorf("these nodes did not answer; repeat the command when they run: %s", printable(strings.Join(silent, ", ")))
+			return fmt.Errorf("these nodes did not answer; repeat the command when they run: %s", usertext.Line(strings.Join(silent, ", ")))
 		}
 		_, err = fmt.Fprintln(out, "the next downloads try the nodes again; glimpse top shows the result")
 		return err

@@ -10,6 +10,7 @@ import (
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/hypervisor/guestcheck"
 	"glimpse/cmd/glimpse/hypervisor/hostdisk"
+	"glimpse/registry/base/usertext"
 )
 
 type disksCmd struct {
@@ -49,7 +50,7 @@ func printDisks(out io.Writer, v guestcheck.Report) {
 		if d.Complete {
 			arrived = "100 %"
 		}
-		name := printable(cmp.Or(d.Image, d.Name))
+		name := usertext.Line(cmp.Or(d.Image, d.Name))
 		t.AppendRow([]any{name, describeUsers(v, d), arrived, waits, describeTransfer(v, d)})
 	}
 	if len(v.Disks) > 0 {
@@ -57,7 +58,7 @@ func printDisks(out io.Writer, v guestcheck.Report) {
 	}
 	switch {
 	case v.Process != guestcheck.Running:
-		fmt.Fprintf(out, "the process for %s is %s\n", printable(cmp.Or(v.Folder, v.Data)), v.Process)
+		fmt.Fprintf(out, "the process for %s is %s\n", usertext.Line(cmp.Or(v.Folder, v.Data)), v.Process)
 	case !v.KnowsReads:
 		fmt.Fprintln(out, hostdisk.ErrNoSocket)
 	}
@@ -79,7 +80,7 @@ func describeUsers(v guestcheck.Report, d guestcheck.Disk) string {
 func describeTransfer(v guestcheck.Report, d guestcheck.Disk) string {
 	switch {
 	case d.Obstacle != "":
-		return printable(d.Obstacle)
+		return usertext.Line(d.Obstacle)
 	case d.Complete:
 		return "complete"
 	case v.Process == guestcheck.Running && !v.KnowsReads:

@@ -16,6 +16,7 @@ import (
 	"glimpse/cmd/glimpse/ops/diagnosis"
 	"glimpse/cmd/glimpse/ops/doctor"
 	"glimpse/cmd/glimpse/ops/opsapi"
+	"glimpse/registry/base/usertext"
 )
 
 const defaultNovaConfig = "/etc/nova/nova.conf"
@@ -141,7 +142,7 @@ func printReport(out io.Writer, r doctor.Report) error {
 		if len(nodes) > 0 {
 			text = "[" + strings.Join(nodes, ", ") + "] " + text
 		}
-		fmt.Fprintf(&b, "%-11s %s\n", label+":", printable(text))
+		fmt.Fprintf(&b, "%-11s %s\n", label+":", usertext.Line(text))
 	}
 	for _, part := range []struct {
 		label   string

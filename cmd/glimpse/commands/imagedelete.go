@@ -10,6 +10,7 @@ import (
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/proxy/images/parallel"
+	"glimpse/registry/base/usertext"
 )
 
 type imageDelete struct {
@@ -73,7 +74,7 @@ func deleteImages(ctx context.Context, s *imageapi.Session, ids []string, out io
 		if err := results[printed]; err != nil {
 			errs = append(errs, fmt.Errorf("image %s: %w", ids[printed], err))
 		} else if isTried[printed] {
-			fmt.Fprintln(out, "deleted", printable(ids[printed]))
+			fmt.Fprintln(out, "deleted", usertext.Line(ids[printed]))
 		}
 		printed++
 	}
@@ -107,6 +108,6 @@ func previewDeletion(out io.Writer, m imageapi.Record) error {
 	if m["protected"] == true {
 		return imageapi.Errorf(imageapi.NotAllowed, "image %s is protected, so it can't be deleted", what)
 	}
-	_, err := fmt.Fprintln(out, "would delete", printable(what))
+	_, err := fmt.Fprintln(out, "would delete", usertext.Line(what))
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/registry/base/usertext"
 
 	"github.com/dustin/go-humanize"
 )
@@ -94,7 +95,7 @@ func (c imageList) print(out io.Writer, list []imageapi.Record) error {
 	}
 	if c.IDs {
 		for _, m := range list {
-			if _, err := fmt.Fprintln(out, printable(m.Text("id"))); err != nil {
+			if _, err := fmt.Fprintln(out, usertext.Line(m.Text("id"))); err != nil {
 				return err
 			}
 		}
@@ -107,7 +108,7 @@ func (c imageList) print(out io.Writer, list []imageapi.Record) error {
 		if m["size"] != nil {
 			size = humanize.IBytes(uint64(m.Size()))
 		}
-		text := func(name string) string { return printable(m.Text(name)) }
+		text := func(name string) string { return usertext.Line(m.Text(name)) }
 		day, _, _ := strings.Cut(text("created_at"), "T")
 		t.AppendRow([]any{text("id"), text("name"), text("status"), text("disk_format"), size, text("visibility"), day})
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/registry/base/usertext"
 
 	"github.com/dustin/go-humanize"
 )
@@ -61,7 +62,7 @@ var firstAttributes = []string{
 // print draws no frame, because a hash is wider than most terminals.
 func (s shownImage) print(out io.Writer) {
 	row := func(name, value string) {
-		fmt.Fprintln(out, strings.TrimRight(fmt.Sprintf("%-20s %s", printable(name)+":", printable(value)), " "))
+		fmt.Fprintln(out, strings.TrimRight(fmt.Sprintf("%-20s %s", usertext.Line(name)+":", usertext.Line(value)), " "))
 	}
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(s.Image)), func(name string) bool {
 		return slices.Contains(firstAttributes, name) || name == "self" || name == "file" || name == "schema"

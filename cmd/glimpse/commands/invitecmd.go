@@ -10,6 +10,7 @@ import (
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/config/datadir"
 	"glimpse/cmd/glimpse/setup/invitation"
+	"glimpse/registry/base/usertext"
 )
 
 // maxInvitationLife limits the time in which a forgotten file can become a node.
@@ -85,7 +86,7 @@ func (c clusterInviteCmd) Run(out io.Writer) error {
 		notes = append(notes, "the nodes are a trial: they never remove or replace stored data")
 	}
 	for _, note := range notes {
-		fmt.Fprintln(out, "note:", printable(note))
+		fmt.Fprintln(out, "note:", usertext.Line(note))
 	}
 	hint := c.Names[0] + ".invitation"
 	if !v.Trial && len(foldersOutside(source.DataDir, listFolders(source))) > 0 {

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"glimpse/backends/open"
+	"glimpse/backends/file"
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/config/datadir"
@@ -25,6 +25,7 @@ import (
 	"glimpse/cmd/glimpse/node"
 	"glimpse/cmd/glimpse/setup/adopt"
 	"glimpse/cmd/glimpse/setup/invitation"
+	"glimpse/registry/base/usertext"
 )
 
 type clusterJoinCmd struct {
@@ -80,7 +81,7 @@ func (j clusterJoinCmd) Run(parent context.Context, in *os.File, out io.Writer) 
 	}
 	//mutate:false TestSameJoinAgainChangesNothing
 	if !j.Force && !j.Update && j.hasJoined(v) {
-		fmt.Fprintf(out, "this machine has already joined as %s with this invitation; nothing was changed\n", printable(v.Name))
+		fmt.Fprintf(out, "this machine has already joined as %s with this invitation; nothing was changed\n", usertext.Line(v.Name))
 		j.removeInvitation(out)
 		return nil
 	}
@@ -107,7 +108,7 @@ func (j clusterJoinCmd) Run(parent context.Context, in *os.File, out io.Writer) 
 		fmt.Fprintln(out, "the node is a trial: it never removes or replaces stored data")
 	}
 	for _, p := range policyfiles.Copies(c) {
-		fmt.Fprintf(out, "the node reads the rules of %s from the copy %s. Changes of %s have no effect on it\n", p.Key, p.Path, printable(p.Source))
+		fmt.Fprintf(out, "the node reads the rules of %s from the copy %s. Changes of %s have no effect on it\n", p.Key, p.Path, usertext.Line(p.Source))
 	}
 	//mutate:delete TestInvitedNodeGetsPrivateFiles
 	j.removeInvitation(out)
@@ -188,7 +189,7 @@ func printReplacedSettings(out io.Writer, former, c config.Config) {
 	now := strings.Split(c.Describe(), "\n")
 	for line := range strings.SplitSeq(former.Describe(), "\n") {
 		if !slices.Contains(now, line) {
-			fmt.Fprintln(out, "replaced:", printable(strings.TrimSpace(line)))
+			fmt.Fprintln(out, "replaced:", usertext.Line(strings.TrimSpace(line)))
 		}
 	}
 }
@@ -222,7 +223,7 @@ func (j clusterJoinCmd) check(ctx context.Context, c config.Config, out io.Write
 func listFolders(c config.Config) (paths []adopt.Path) {
 	for _, id := range slices.Sorted(maps.Keys(c.Stores)) {
 		s, _ := c.DecodeStore(id) // c is valid
-		if f, ok := s.Driver.(*open.File); ok {
+		if f, ok := s.Driver.(*file.Driver); ok {
 			for _, p := range f.Paths {
 				paths = append(paths, adopt.Path{Key: "stores." + id + ".path", Path: p.Path, Write: !s.ReadOnly})
 			}

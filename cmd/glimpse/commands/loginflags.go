@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/registry/base/usertext"
 
 	"golang.org/x/sys/unix"
 	"golang.org/x/term"
@@ -32,7 +33,7 @@ func (f loginFlags) login() imageapi.Login {
 }
 
 // printWarning also prints with --quiet, because the command may act on another cloud or file than the user expects.
-func printWarning(text string) { fmt.Fprintln(os.Stderr, "glimpse: warning:", printable(text)) }
+func printWarning(text string) { fmt.Fprintln(os.Stderr, "glimpse: warning:", usertext.Line(text)) }
 
 // askForSecret reads a line from the terminal without showing it. The terminal is usable again after an interruption.
 func askForSecret(ctx context.Context, what string) (secret string, err error) {
@@ -47,7 +48,7 @@ func askForSecret(ctx context.Context, what string) (secret string, err error) {
 	}
 	defer func() { err = errors.Join(err, term.Restore(unix.Stdin, before)) }()
 	defer context.AfterFunc(ctx, func() { _ = tty.SetReadDeadline(time.Now()) })()
-	secret, err = term.NewTerminal(tty, "").ReadPassword("Enter the " + printable(what) + ": ")
+	secret, err = term.NewTerminal(tty, "").ReadPassword("Enter the " + usertext.Line(what) + ": ")
 	if err != nil { // also after Ctrl-C, which a raw terminal sends as a character
 		fmt.Fprintln(tty, "\r")
 		return "", cmp.Or(ctx.Err(), imageapi.Errorf(imageapi.Interrupted, "interrupted"))

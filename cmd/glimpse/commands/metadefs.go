@@ -69,7 +69,7 @@ func (c metadefsLoad) Run(ctx context.Context, out io.Writer) error {
 				failed = append(failed, fmt.Errorf("%s: %w", file, err))
 				continue
 			}
-			fmt.Fprintln(out, done, printable(name))
+			fmt.Fprintln(out, done, usertext.Line(name))
 		}
 		return errors.Join(failed...)
 	})
@@ -136,7 +136,7 @@ func (c metadefsExport) Run(ctx context.Context, out io.Writer) error {
 			for _, n := range page {
 				file := filepath.Join(c.Dir, metadefFileName(n.Name, used))
 				if err := exportMetadefs(ctx, db.Metadefs, n.Name, file); err != nil {
-					return fmt.Errorf("namespace %s: %w", printable(n.Name), err)
+					return fmt.Errorf("namespace %s: %w", usertext.Line(n.Name), err)
 				}
 				fmt.Fprintln(out, "wrote", file)
 				q.Marker = n.Name

@@ -13,20 +13,20 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/hypervisor/hostdisk"
 	"glimpse/cmd/glimpse/hypervisor/mount"
+	"glimpse/registry/base/settings"
 )
 
 type mountCmd struct {
 	apiFlags
 	// Folder has no type: a check of the path by a new worker would wait for the worker itself.
-	Folder     string       `arg:"" help:"Nova's image cache, usually /var/lib/nova/instances/_base."`
-	Data       string       `default:"/var/lib/glimpse/disks" help:"Folder for the data of the images."`
-	MaxSize    config.Bytes `help:"Limit for the data of the images, such as 200GiB (default: no limit)." placeholder:"SIZE"`
-	MaxRate    config.Bytes `help:"Limit for the data that no guest waits for, per second (default: no limit)." placeholder:"SIZE"`
-	NovaConfig string       `default:"/etc/nova/nova.conf" help:"Nova's settings. Also its login, unless --os-cloud, --endpoint or OS_* variables are set."`
-	User       []string     `default:"libvirt-qemu,qemu" help:"Users that may read the images, besides root and the owner of the folder: the user of qemu."`
+	Folder     string        `arg:"" help:"Nova's image cache, usually /var/lib/nova/instances/_base."`
+	Data       string        `default:"/var/lib/glimpse/disks" help:"Folder for the data of the images."`
+	MaxSize    settings.Size `help:"Limit for the data of the images, such as 200GiB (default: no limit)." placeholder:"SIZE"`
+	MaxRate    settings.Size `help:"Limit for the data that no guest waits for, per second (default: no limit)." placeholder:"SIZE"`
+	NovaConfig string        `default:"/etc/nova/nova.conf" help:"Nova's settings. Also its login, unless --os-cloud, --endpoint or OS_* variables are set."`
+	User       []string      `default:"libvirt-qemu,qemu" help:"Users that may read the images, besides root and the owner of the folder: the user of qemu."`
 }
 
 // Run serves the folder until it is unmounted.
@@ -40,7 +40,7 @@ func (c mountCmd) Run(ctx context.Context) error {
 		if len(m.Users) == 0 {
 			log.Warn("qemu can't read the images, because no user of --user exists; set the name or the number of the user of qemu", "users", c.User)
 		}
-		for name, size := range map[string]config.Bytes{"--max-size": c.MaxSize, "--max-rate": c.MaxRate} {
+		for name, size := range map[string]settings.Size{"--max-size": c.MaxSize, "--max-rate": c.MaxRate} {
 			if size > 0 && size < 1<<10 { // an error would stop the guests of a running mount
 				log.Warn("the limit is very small; add a unit, such as MiB or GiB", "flag", name, "bytes", int64(size))
 			}

@@ -176,7 +176,7 @@ func (c policyCheck) explain(out io.Writer, e *policy.Engine, rule policy.Rule, 
 }
 
 func (c policyCheck) describeMembership(s policySubject, isVisible bool) string {
-	member := "The project is a member of the image, with the status " + printable(string(s.membership)) + "."
+	member := "The project is a member of the image, with the status " + usertext.Line(string(s.membership)) + "."
 	switch isShared := s.image.Visibility == image.Shared; {
 	case c.Project == "" || s.image.OwnedBy(c.Project) || !isShared && s.membership == "":
 		return ""
@@ -207,7 +207,7 @@ func (c policyCheck) describeImage(m image.Image) string {
 	if m.Owner != nil {
 		owner = "project " + *m.Owner
 	}
-	return fmt.Sprintf("the %s image %s of %s", m.Visibility, m.ID, printable(owner))
+	return fmt.Sprintf("the %s image %s of %s", m.Visibility, m.ID, usertext.Line(owner))
 }
 
 func printReasons(out io.Writer, reasons []policy.Reason, indent string) {
@@ -216,7 +216,7 @@ func printReasons(out io.Writer, reasons []policy.Reason, indent string) {
 		if r.Values != "" {
 			line += "  (" + r.Values + ")"
 		}
-		fmt.Fprintln(out, printable(line))
+		fmt.Fprintln(out, usertext.Line(line))
 		printReasons(out, r.Reasons, indent+"  ")
 	}
 }

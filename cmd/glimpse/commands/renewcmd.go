@@ -19,6 +19,7 @@ import (
 	"glimpse/cluster/ca"
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/ops/opsapi"
+	"glimpse/registry/base/usertext"
 )
 
 type clusterRenewCmd struct {
@@ -86,7 +87,7 @@ func (c clusterRenewCmd) confirm(all []renewal, in *os.File, out io.Writer) ([]r
 	t := newTable(out, "Node", "Id", "Certificate")
 	for _, r := range all {
 		state := cmp.Or(r.obstacle, "expires on "+r.proved.Expires.Local().Format(time.DateOnly))
-		t.AppendRow([]any{printable(r.name), printable(r.id), printable(state)})
+		t.AppendRow([]any{usertext.Line(r.name), usertext.Line(r.id), usertext.Line(state)})
 	}
 	t.Render()
 	switch {
@@ -137,14 +138,14 @@ func renew(ctx context.Context, n *opsapi.Client, authority *ca.Authority, all [
 	for _, r := range all {
 		if obstacle := cmp.Or(r.obstacle, errs[r.id]); obstacle != "" {
 			missed = append(missed, r.name)
-			fmt.Fprintln(out, printable(r.name+": not renewed, because "+obstacle))
+			fmt.Fprintln(out, usertext.Line(r.name+": not renewed, because "+obstacle))
 		} else {
-			fmt.Fprintln(out, printable(r.name+": renewed until "+ends[r.id].Local().Format(time.DateOnly)))
+			fmt.Fprintln(out, usertext.Line(r.name+": renewed until "+ends[r.id].Local().Format(time.DateOnly)))
 		}
 	}
 	if len(missed) > 0 {
 		return fmt.Errorf("not renewed: %s. Repeat the command later, or run glimpse cluster cert renew on these nodes",
-			printable(strings.Join(missed, ", ")))
+			usertext.Line(strings.Join(missed, ", ")))
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/config/datadir"
 	"glimpse/cmd/glimpse/node"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/sqlstore/sqltest"
 )
 
@@ -46,7 +47,7 @@ func startCluster(t *testing.T, caDir string, names ...string) (all []config.Con
 		}
 		c, err := config.Load("", nil, sets)
 		testkit.Must(t, err)
-		c.Registry.URL = config.Secret("sqlite:" + database) // nodes in one process can share this file
+		c.Registry.URL = secret.Text("sqlite:" + database) // nodes in one process can share this file
 		n, err := node.New(t.Context(), node.Options{Config: c, Log: slog.New(slog.DiscardHandler)})
 		testkit.Must(t, err)
 		var running sync.WaitGroup

@@ -9,6 +9,7 @@ import (
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/replicate"
+	"glimpse/registry/base/usertext"
 
 	"github.com/dustin/go-humanize"
 )
@@ -149,7 +150,7 @@ func (f jsonFlag) printDifferences(
 	}
 	t := newTable(out, "id", "name", "size", "difference")
 	for _, r := range rows {
-		t.AppendRow([]any{printable(r.ID), printable(r.Name), humanize.IBytes(uint64(r.Size)), printable(r.Difference)})
+		t.AppendRow([]any{usertext.Line(r.ID), usertext.Line(r.Name), humanize.IBytes(uint64(r.Size)), usertext.Line(r.Difference)})
 	}
 	if len(rows) > 0 {
 		t.Render()

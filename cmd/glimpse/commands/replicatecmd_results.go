@@ -13,6 +13,7 @@ import (
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/replicate"
+	"glimpse/registry/base/usertext"
 
 	"github.com/dustin/go-humanize"
 	"github.com/schollz/progressbar/v3"
@@ -40,7 +41,7 @@ func (p *copyPrinter) printNote(text string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_ = p.bar.Clear()
-	p.printStatus("%s", printable(text))
+	p.printStatus("%s", usertext.Line(text))
 }
 
 func (p *copyPrinter) run(ctx context.Context, r *replicate.Replicator, list []replicate.Comparison) error {
@@ -111,5 +112,5 @@ func (p *copyPrinter) printResult(c replicate.Comparison, id string, err error) 
 		return
 	}
 	_ = p.bar.Clear()
-	fmt.Fprintln(out, printable(fmt.Sprintf("%s (%s): %s", row.ID, row.Name, cmp.Or(row.Error, row.Result+details))))
+	fmt.Fprintln(out, usertext.Line(fmt.Sprintf("%s (%s): %s", row.ID, row.Name, cmp.Or(row.Error, row.Result+details))))
 }

@@ -26,7 +26,7 @@ import (
 	"glimpse/proxy/access/links"
 	"glimpse/proxy/images/origin/origintest"
 	"glimpse/registry"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/sqlstore"
 )
 
@@ -58,7 +58,7 @@ func (s testService) post(path, body string, want int) {
 }
 
 func TestLinkHasLifetimeAndContentOfItsFlags(t *testing.T) {
-	options := links.Options{Keys: []image.Secret{image.Secret(strings.Repeat("k", 32))}}
+	options := links.Options{Keys: []secret.Text{secret.Text(strings.Repeat("k", 32))}}
 	s := startTestNode(t, "links.keys=["+options.Keys[0].Reveal()+"]")
 	disk := strings.Repeat("disk", 256)
 	file := string(origintest.MakeQcow2([]byte(disk)))
@@ -135,7 +135,7 @@ func TestPurgeOfImagesFreesTheIDOfALostFile(t *testing.T) {
 	db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: database})
 	testkit.Must(t, err)
 	defer db.Close()
-	_, err = db.Deletions.ReleaseObject(t.Context(), id, "local", registry.UnknownNode, image.Secret("file:///lost/"+id))
+	_, err = db.Deletions.ReleaseObject(t.Context(), id, "local", registry.UnknownNode, secret.Text("file:///lost/"+id))
 	testkit.Must(t, err)
 	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second))) // the database counts whole seconds
 	s.operator("db purge --age 0s", 0)

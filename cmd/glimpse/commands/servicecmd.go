@@ -14,6 +14,7 @@ import (
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/ops/opsapi"
 	"glimpse/registry"
+	"glimpse/registry/base/settings"
 	"glimpse/registry/periodic"
 
 	"github.com/dustin/go-humanize"
@@ -67,9 +68,9 @@ func (c serviceResume) Run(ctx context.Context, out io.Writer) error {
 type serviceLimit struct {
 	opsFlags
 	jsonFlag
-	Name     string        `arg:"" suggest:"services" help:"Name of the service."`
-	Bytes    *config.Bytes `help:"Data that the service reads and writes per second, such as 50MiB; 0: no limit." placeholder:"SIZE"`
-	Requests *int64        `help:"Requests per second to the database, the image stores and other nodes; 0: no limit." placeholder:"N"`
+	Name     string         `arg:"" suggest:"services" help:"Name of the service."`
+	Bytes    *settings.Size `help:"Data that the service reads and writes per second, such as 50MiB; 0: no limit." placeholder:"SIZE"`
+	Requests *int64         `help:"Requests per second to the database, the image stores and other nodes; 0: no limit." placeholder:"N"`
 }
 
 // Run changes the given limits, and prints the service after that.
@@ -120,15 +121,15 @@ func (c serviceFlags) change(ctx context.Context, out io.Writer, action string) 
 	})
 }
 
-func (c serviceFlags) selectServices(ctx context.Context, n *opsapi.Client) ([]opsapi.ServiceStatus, error) {
+func (c serviceFlags) selectServices(ctx context.Context, n *opsapi.Client) ([]periodic.Status, error) {
 	all, err := n.Services(ctx)
 	if c.Name == "" || err != nil {
 		return all, err
 	}
-	return slices.DeleteFunc(all, func(s opsapi.ServiceStatus) bool { return s.Name != c.Name }), nil
+	return slices.DeleteFunc(all, func(s periodic.Status) bool { return s.Name != c.Name }), nil
 }
 
-func (f jsonFlag) printServices(out io.Writer, all []opsapi.ServiceStatus) error {
+func (f jsonFlag) printServices(out io.Writer, all []periodic.Status) error {
 	if f.JSON {
 		return printJSON(out, all)
 	}
@@ -167,7 +168,7 @@ func describeDone(r registry.Report) string {
 func describeLimits(l periodic.Limits) string {
 	var all []string
 	if l.Bytes > 0 {
-		all = append(all, config.Bytes(l.Bytes).String()+"/s")
+		all = append(all, settings.Size(l.Bytes).String()+"/s")
 	}
 	if l.Requests > 0 {
 		all = append(all, fmt.Sprintf("%d requests/s", l.Requests))

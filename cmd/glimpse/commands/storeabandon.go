@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"glimpse/cmd/glimpse/node/storage"
+	"glimpse/registry/base/usertext"
 	"glimpse/registry/image"
 )
 
@@ -34,7 +35,7 @@ func (c storeAbandon) Run(ctx context.Context, out io.Writer) error {
 			default:
 				removed++
 			}
-			fmt.Fprintln(out, printable(describeLostImage(l.Image)+": "+result))
+			fmt.Fprintln(out, usertext.Line(describeLostImage(l.Image)+": "+result))
 		})
 		if err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 	"glimpse/cmd/glimpse/node/storage"
 	"glimpse/proxy/services/keeping"
 	"glimpse/registry/base/settings"
+	"glimpse/registry/base/usertext"
 	"glimpse/registry/base/yamlfile"
 	"glimpse/registry/image"
 
@@ -97,7 +98,7 @@ func printForecasts(out io.Writer, stores []string, all []keeping.Forecast) {
 	t := newTable(out, "store", "image", "name", "size", "action", "reason")
 	for _, f := range all {
 		if f.Action != keeping.Present {
-			t.AppendRow([]any{f.Store, f.Image, printable(f.Name), humanize.IBytes(uint64(f.Bytes)), f.Action, printable(f.Reason)})
+			t.AppendRow([]any{f.Store, f.Image, usertext.Line(f.Name), humanize.IBytes(uint64(f.Bytes)), f.Action, usertext.Line(f.Reason)})
 		}
 	}
 	if t.Length() > 0 {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/ops/activity"
+	"glimpse/registry/base/usertext"
 )
 
 const noChanges = "the version of this node records no changes: ask an upgraded node"
@@ -22,11 +23,11 @@ func printChanges(out io.Writer, found activity.Transfers) {
 		fmt.Fprintln(out, "Changes:")
 	}
 	for _, c := range found.Changes {
-		fmt.Fprintf(out, "  %s  %s\n", localTime(c.Time), printable(describeChange(c)))
+		fmt.Fprintf(out, "  %s  %s\n", localTime(c.Time), usertext.Line(describeChange(c)))
 		if c.User+c.Project != "" {
-			fmt.Fprintln(out, printable("    by user "+c.User+" in "+describeProject(c.Project)))
+			fmt.Fprintln(out, usertext.Line("    by user "+c.User+" in "+describeProject(c.Project)))
 		}
-		fmt.Fprintln(out, printable("    from "+c.Client+" through node "+c.Node+", request "+c.RequestID))
+		fmt.Fprintln(out, usertext.Line("    from "+c.Client+" through node "+c.Node+", request "+c.RequestID))
 	}
 	if found.ChangeCoverage.HasMore {
 		fmt.Fprintln(out, "Earlier changes match too: set --until, or raise --limit.")

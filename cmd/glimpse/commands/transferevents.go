@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"glimpse/proxy/reports/history"
+	"glimpse/registry/base/usertext"
 )
 
 // printEvents gives one row to an event that several nodes have recorded at nearly the same time.
@@ -39,7 +40,7 @@ func printEvents(out io.Writer, all []history.Event, limit int) {
 	}
 	for _, r := range rows[max(0, len(rows)-limit):] {
 		slices.Sort(r.nodes)
-		fmt.Fprintf(out, "  %s  %s\n", localTime(r.time), printable(strings.Join(r.nodes, ", ")+": "+r.text))
+		fmt.Fprintf(out, "  %s  %s\n", localTime(r.time), usertext.Line(strings.Join(r.nodes, ", ")+": "+r.text))
 	}
 }
 

@@ -116,17 +116,17 @@ func printTransfers(out io.Writer, all []activity.Transfer) {
 		if x.Status >= http.StatusBadRequest && x.Outcome != history.Abandoned {
 			outcome += fmt.Sprint(" ", x.Status)
 		}
-		if reason := printable(x.Error); reason != "" {
+		if reason := usertext.Line(x.Error); reason != "" {
 			if !slices.Contains(reasons, reason) {
 				reasons = append(reasons, reason)
 			}
 			outcome += fmt.Sprintf(" [%d]", slices.Index(reasons, reason)+1)
 		}
 		t.AppendRow([]any{
-			localTime(x.Start), printable(x.Node), printable(describeKind(x)), printable(outcome), printable(cmp.Or(x.ImageName, x.Image)),
-			printable(x.Client), usertext.Bytes(x.Bytes), formatSeconds(x.Seconds),
+			localTime(x.Start), usertext.Line(x.Node), usertext.Line(describeKind(x)), usertext.Line(outcome), usertext.Line(cmp.Or(x.ImageName, x.Image)),
+			usertext.Line(x.Client), usertext.Bytes(x.Bytes), formatSeconds(x.Seconds),
 			describeSources(x), describeWaits(x),
-			printable(x.Project),
+			usertext.Line(x.Project),
 		})
 	}
 	t.Render()
@@ -177,7 +177,7 @@ func describeLargest[T int64 | float64](values map[string]T, describe func(strin
 	var texts []string
 	for _, name := range names {
 		if 20*values[name] >= values[names[0]] {
-			texts = append(texts, describe(printable(name), values[name]))
+			texts = append(texts, describe(usertext.Line(name), values[name]))
 		}
 	}
 	return strings.Join(texts, ", ")
@@ -190,12 +190,12 @@ func printCoverage(out io.Writer, what string, c activity.Coverage) {
 		last := slices.MaxFunc(c.Nodes, func(a, b activity.KnownNode) int { return a.Since.Compare(b.Since) })
 		fmt.Fprintf(out, "%s are known since %s", what, first.Since.Local().Format(time.DateTime+" MST"))
 		if last.Since.Sub(first.Since) > time.Hour {
-			fmt.Fprintf(out, ", on %s only since %s", printable(last.Name), localTime(last.Since))
+			fmt.Fprintf(out, ", on %s only since %s", usertext.Line(last.Name), localTime(last.Since))
 		}
 		fmt.Fprintln(out, ".")
 	}
 	for _, n := range c.Missing {
-		fmt.Fprintln(out, printable("Missing: node "+n.Name+", because "+n.Reason+"."))
+		fmt.Fprintln(out, usertext.Line("Missing: node "+n.Name+", because "+n.Reason+"."))
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/registry/base/usertext"
 
 	"github.com/alecthomas/kong"
 )
@@ -56,7 +57,7 @@ func (e usageError) print(errs io.Writer) {
 	if len(command.Children) > 0 {
 		offer = "the commands"
 	}
-	fmt.Fprintf(errs, "glimpse: error: %s\nUsage: %s\nRun \"%s --help\" for %s.\n", printable(e.Error()), usage(command), command.FullPath(), offer)
+	fmt.Fprintf(errs, "glimpse: error: %s\nUsage: %s\nRun \"%s --help\" for %s.\n", usertext.Line(e.Error()), usage(command), command.FullPath(), offer)
 }
 
 func (e usageError) exitCode() int {

@@ -59,14 +59,14 @@ func (c usageCmd) Run(ctx context.Context, out io.Writer) error {
 func (c usageCmd) print(out io.Writer, u activity.Usage) {
 	stores := newTable(out, "Store", "Images", "Data", "Staged")
 	for _, s := range u.Stores {
-		name := printable(cmp.Or(s.Name, "(unknown)"))
+		name := usertext.Line(cmp.Or(s.Name, "(unknown)"))
 		stores.AppendRow([]any{name, s.Images, usertext.Bytes(s.Bytes), usertext.Bytes(s.Staged)})
 	}
 	stores.Render()
 	projects := newTable(out, "Project", "Images", "Data", "Mostly in", "Staged")
 	for _, p := range u.Projects[:min(len(u.Projects), c.Limit)] {
 		in := describeLargest(p.Stores, func(store string, n int64) string { return cmp.Or(store, "(unknown)") + " " + usertext.Bytes(n) })
-		name := printable(cmp.Or(p.Name, "(none)"))
+		name := usertext.Line(cmp.Or(p.Name, "(none)"))
 		projects.AppendRow([]any{name, p.Images, usertext.Bytes(p.Bytes), in, usertext.Bytes(p.Staged)})
 	}
 	projects.Render()
@@ -79,8 +79,8 @@ func (c usageCmd) print(out io.Writer, u activity.Usage) {
 			last = localTime(*m.LastDownload)
 		}
 		images.AppendRow([]any{
-			printable(m.ID), printable(m.Name), printable(m.Project), printable(m.Status), usertext.Bytes(m.Bytes),
-			printable(strings.Join(m.Stores, ", ")), m.Created.Local().Format(time.DateOnly), last,
+			usertext.Line(m.ID), usertext.Line(m.Name), usertext.Line(m.Project), usertext.Line(m.Status), usertext.Bytes(m.Bytes),
+			usertext.Line(strings.Join(m.Stores, ", ")), m.Created.Local().Format(time.DateOnly), last,
 			usertext.Bytes(m.Staged),
 		})
 	}
@@ -93,7 +93,7 @@ func (c usageCmd) print(out io.Writer, u activity.Usage) {
 		fmt.Fprintln(out, "No image matches. --project takes the id of a project, not its name.")
 	}
 	printCoverage(out, "Downloads", u.Coverage)
-	fmt.Fprintln(out, printable(u.Caveat))
+	fmt.Fprintln(out, usertext.Line(u.Caveat))
 }
 
 func printTraffic(out io.Writer, u activity.Usage) {
@@ -112,7 +112,7 @@ func printTraffic(out io.Writer, u activity.Usage) {
 				reasons = append(reasons, r.name+" "+usertext.Bytes(r.bytes))
 			}
 			images.AppendRow([]any{
-				printable(m.ID), usertext.Bytes(m.Clients), usertext.Bytes(m.Upstream), strings.Join(reasons, ", "),
+				usertext.Line(m.ID), usertext.Bytes(m.Clients), usertext.Bytes(m.Upstream), strings.Join(reasons, ", "),
 			})
 		}
 		images.Render()

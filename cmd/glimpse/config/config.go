@@ -16,6 +16,7 @@ import (
 	"glimpse/proxy/sending/compression"
 	"glimpse/proxy/sending/direct"
 	"glimpse/registry/base/advice"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/base/settings"
 	"glimpse/registry/image"
 )
@@ -50,7 +51,7 @@ type Config struct {
 	API      API           `yaml:"api"`     // the Image API. Glance's options have the same names here
 	Links    links.Options `yaml:"links"`   // downloads without a token, also for Ironic, see docs/links.md
 	// web pages that may use the API, such as Horizon for direct uploads. The keys are those of Glance's [cors]
-	CORS       CORS       `yaml:"cors"`
+	CORS       api.CORS   `yaml:"cors"`
 	Signatures Signatures `yaml:"signatures"` // for uploads to images with the four img_signature properties, see docs/differences-from-glance.md
 	// images that are staged, downloaded from a URL, or copied to further stores, see docs/import.md
 	Import        Import        `yaml:"import"`
@@ -63,15 +64,6 @@ type Config struct {
 
 	sources map[string]string `yaml:"-"` // by the path of a key; see Setting.Source
 }
-
-// Secret is a text that prints as "***".
-type Secret = image.Secret
-
-// Keystone is declared in the package that uses its keys.
-type Keystone = identity.KeystoneConfig
-
-// CORS is declared in the package that uses its keys.
-type CORS = api.CORS
 
 // Node describes this node to the other nodes of its cluster.
 type Node struct {
@@ -122,7 +114,7 @@ type ListenTLS struct {
 type Limits struct {
 	api.ClientLimits `yaml:",inline"`
 	// bytes per second of image data that the node sends, to clients and to other nodes together; at least 64KiB. 0: no limit
-	SendRate Bytes `yaml:"send_rate" reload:"true"`
+	SendRate settings.Size `yaml:"send_rate" reload:"true"`
 	// after SIGTERM, the node still accepts connections for this time, while /readyz answers 503. Set it to the time that your
 	// load balancer needs to notice that
 	ShutdownDelay time.Duration `yaml:"shutdown_delay" min:"0s" max:"24h"`
@@ -163,7 +155,7 @@ type Auth struct {
 	// for the mode trusted-headers, see docs/configuration.md#authentication-by-a-proxy
 	TrustedHeaders TrustedHeaders `yaml:"trusted_headers"`
 	// for the mode keystone. The node logs in with username and password, or with an application credential
-	Keystone Keystone `yaml:"keystone"`
+	Keystone identity.KeystoneConfig `yaml:"keystone"`
 	// rules in the format of oslo.policy that replace the defaults, see docs/policy.md. Only the default file may be missing:
 	// the node then reads policy.json, if there is one. "": no file
 	PolicyFile string `yaml:"policy_file" default:"policy.yaml" is:"file"`
@@ -188,7 +180,7 @@ type TrustedHeaders struct {
 type Registry struct {
 	// sqlite:PATH, mysql://user:password@host:3306/glance, or the value of connection from a glance-api.conf. Or the address of
 	// a Glance, such as https://images.example.org:9292, see docs/caching-glance.md. A reload changes only the user and the password
-	URL Secret `yaml:"url" default:"sqlite:registry.db" reload:"true"`
+	URL secret.Text `yaml:"url" default:"sqlite:registry.db" reload:"true"`
 	// only if url is the address of a Glance: PEM file with additional trusted CAs
 	CAFile string `yaml:"ca_file" is:"file" rare:"true"`
 	// a change that Glance makes in the same database is visible after at most this time
@@ -228,8 +220,8 @@ type Cache struct {
 type DiskCache struct {
 	Path string `yaml:"path" default:"cache" is:"data"` // folder of the disk cache
 	// the most that the disk cache stores; 0: no disk cache. A node that has started with 0 needs a restart for another size
-	Size    Bytes   `yaml:"size" default:"10GiB" reload:"true"`
-	MinFree Percent `yaml:"min_free" default:"5%" max:"99.9999%" reload:"true" rare:"true"` // the cache leaves this part of the file system free
+	Size    settings.Size `yaml:"size" default:"10GiB" reload:"true"`
+	MinFree Percent       `yaml:"min_free" default:"5%" max:"99.9999%" reload:"true" rare:"true"` // the cache leaves this part of the file system free
 	// when the disk cache has filled this part of its size, it removes data in the background
 	HighMark Percent `yaml:"high_mark" default:"99.95%" reload:"true" rare:"true"`
 	// this removal ends when the disk cache has filled no more than this part
@@ -239,18 +231,18 @@ type DiskCache struct {
 // MemoryCache is the part of the cache in memory. Its buffers also serve all transfers.
 type MemoryCache struct {
 	// memory for cached data and for the buffers of all transfers, see docs/configuration.md#memory
-	Size Bytes `yaml:"size" default:"512MiB" min:"16MiB" reload:"true"`
+	Size settings.Size `yaml:"size" default:"512MiB" min:"16MiB" reload:"true"`
 }
 
 // Audit configures the repeated verification of stored data.
 type Audit struct {
 	CachePeriod time.Duration `yaml:"cache_period" default:"720h" min:"0s" max:"8784h" rare:"true"` // the node reads each cached chunk again within this time; 0s: never
 	// bytes per second that the node reads from its disk cache for this check; 0: no limit
-	Rate Bytes `yaml:"rate" default:"16MiB" reload:"true" rare:"true"`
+	Rate settings.Size `yaml:"rate" default:"16MiB" reload:"true" rare:"true"`
 	// the nodes together read each image in the stores again within this time, and repair it from other copies; 0s: never
 	StorePeriod time.Duration `yaml:"store_period" default:"720h" min:"0s" max:"8784h" rare:"true"`
 	// bytes per second that the node reads from the stores for this check; 0: no limit
-	StoreRate Bytes `yaml:"store_rate" default:"16MiB" reload:"true" rare:"true"`
+	StoreRate settings.Size `yaml:"store_rate" default:"16MiB" reload:"true" rare:"true"`
 }
 
 // Cluster configures the connections between nodes.
@@ -272,7 +264,7 @@ type Cluster struct {
 	Edge bool `yaml:"edge"`
 	// bytes per second that the node copies between caches in the background. Three kinds of data each get this rate:
 	// data that has a new owner, second copies, and new uploads; 0: no limit
-	RebalanceRate Bytes `yaml:"rebalance_rate" default:"50MiB" rare:"true"`
+	RebalanceRate settings.Size `yaml:"rebalance_rate" default:"50MiB" rare:"true"`
 	// if the node that owns some data answers late, this node asks a second node too. This key limits the share of
 	// requests with such a second attempt; 0%: never
 	HedgeBudget Percent `yaml:"hedge_budget" default:"5%" rare:"true"`
@@ -299,16 +291,16 @@ type API struct {
 	api.Options          `yaml:",inline"`
 	direct.Rules         `yaml:",inline"`
 	compression.Settings `yaml:",inline"`
-	ImageSizeCap         Bytes `yaml:"image_size_cap" default:"1TiB" min:"1"` // the largest size of an image
+	ImageSizeCap         settings.Size `yaml:"image_size_cap" default:"1TiB" min:"1"` // the largest size of an image
 	// the most projects with which an image can be shared; -1: no limit
 	ImageMemberQuota int `yaml:"image_member_quota" default:"128" min:"-1" rare:"true"`
 	// the most custom properties of an image; -1: no limit
 	ImagePropertyQuota int `yaml:"image_property_quota" default:"128" min:"-1" rare:"true"`
 	ImageTagQuota      int `yaml:"image_tag_quota" default:"128" min:"-1" rare:"true"` // the most tags of an image; -1: no limit
 	// the most locations of an image; -1: no limit
-	ImageLocationQuota int   `yaml:"image_location_quota" default:"10" min:"-1" rare:"true"`
-	UserStorageQuota   Bytes `yaml:"user_storage_quota"`              // bytes that each project may store, such as 500GiB; 0: no limit. See docs/quotas.md
-	UseKeystoneLimits  bool  `yaml:"use_keystone_limits" rare:"true"` // true: the limits of each project come from Keystone, and user_storage_quota has no effect
+	ImageLocationQuota int           `yaml:"image_location_quota" default:"10" min:"-1" rare:"true"`
+	UserStorageQuota   settings.Size `yaml:"user_storage_quota"`              // bytes that each project may store, such as 500GiB; 0: no limit. See docs/quotas.md
+	UseKeystoneLimits  bool          `yaml:"use_keystone_limits" rare:"true"` // true: the limits of each project come from Keystone, and user_storage_quota has no effect
 	// algorithm for os_hash_value of new images
 	HashingAlgorithm string `yaml:"hashing_algorithm" default:"sha512" oneof:"sha256|sha512" rare:"true"`
 	// true: an uploaded image is active before its checksum and os_hash_value are known. See
@@ -324,7 +316,7 @@ type API struct {
 	DiskFormats      []string `yaml:"disk_formats" default:"[ami, ari, aki, vhd, vhdx, vmdk, raw, qcow2, vdi, iso, ploop]" rare:"true"` // values that users may give as disk_format
 	ContainerFormats []string `yaml:"container_formats" default:"[ami, ari, aki, bare, ovf, ova, docker, compressed]" rare:"true"`      // values that users may give as container_format
 	// encrypts image locations in the database: 16, 24 or 32 bytes, the same as in Glance on this database
-	MetadataEncryptionKey Secret `yaml:"metadata_encryption_key"`
+	MetadataEncryptionKey secret.Text `yaml:"metadata_encryption_key"`
 	// running downloads of a deactivated image finish. There is no other value
 	OnDeactivate string `yaml:"on_deactivate" default:"finish" oneof:"finish" rare:"true"`
 	// true: the data of deleted images stays for scrub_time, and `glimpse image restore` brings them back
@@ -367,13 +359,13 @@ type Import struct {
 type Notifications struct {
 	notifications.RabbitMQConfig `yaml:",inline"`
 	// events that the node does not send: types such as image.send, or groups such as image.member
-	DisabledNotifications []string `yaml:"disabled_notifications" rare:"true"`
-	SSL                   bool     `yaml:"ssl"`                                 // true: TLS to RabbitMQ
-	SSLCAFile             string   `yaml:"ssl_ca_file" is:"file"`               // PEM file with trusted CAs for RabbitMQ; "": those of the system
-	SSLCertFile           string   `yaml:"ssl_cert_file" is:"file" rare:"true"` // PEM file with a client certificate for RabbitMQ
-	SSLKeyFile            string   `yaml:"ssl_key_file" is:"file" rare:"true"`  // PEM file with the key of this client certificate
-	WebhookURL            Secret   `yaml:"webhook_url" is:"url"`                // this address receives each event as a CloudEvent. "": none
-	WebhookToken          Secret   `yaml:"webhook_token"`                       // the node sends it to the webhook in the header Authorization: Bearer
+	DisabledNotifications []string    `yaml:"disabled_notifications" rare:"true"`
+	SSL                   bool        `yaml:"ssl"`                                 // true: TLS to RabbitMQ
+	SSLCAFile             string      `yaml:"ssl_ca_file" is:"file"`               // PEM file with trusted CAs for RabbitMQ; "": those of the system
+	SSLCertFile           string      `yaml:"ssl_cert_file" is:"file" rare:"true"` // PEM file with a client certificate for RabbitMQ
+	SSLKeyFile            string      `yaml:"ssl_key_file" is:"file" rare:"true"`  // PEM file with the key of this client certificate
+	WebhookURL            secret.Text `yaml:"webhook_url" is:"url"`                // this address receives each event as a CloudEvent. "": none
+	WebhookToken          secret.Text `yaml:"webhook_token"`                       // the node sends it to the webhook in the header Authorization: Bearer
 	// PEM file with trusted CAs for the webhook; "": those of the system
 	WebhookCAFile string `yaml:"webhook_ca_file" is:"file" rare:"true"`
 	// the most events that wait for RabbitMQ or for the webhook. If there are more, the oldest are dropped

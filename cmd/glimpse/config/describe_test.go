@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/registry/base/secret"
 	"glimpse/registry/base/settings"
 )
 
@@ -18,7 +19,7 @@ func TestDescriptionContainsNoSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, k := range settings.Keys(&c) {
-		if k.Value.Type() == reflect.TypeFor[Secret]() {
+		if k.Value.Type() == reflect.TypeFor[secret.Text]() {
 			k.Value.SetString("hidden")
 		}
 	}

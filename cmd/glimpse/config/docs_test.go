@@ -14,7 +14,13 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/backends/driver"
+	"glimpse/backends/file"
 	"glimpse/backends/open"
+	"glimpse/backends/rbd"
+	"glimpse/backends/s3"
+	"glimpse/backends/swift"
+	"glimpse/backends/web"
 	"glimpse/bench/testkit"
 
 	"go.yaml.in/yaml/v3"
@@ -26,16 +32,16 @@ const root = "../../../"
 
 type storeExample struct {
 	id, kind, about string
-	driver          open.Driver
+	driver          driver.Driver
 }
 
 // storeExamples has an example for each type of store. The first one is the default store.
 var storeExamples = []storeExample{
-	{"main", "file", "a folder, local or shared", &open.File{}},
-	{"web", "http", "images whose locations are http:// or https:// URLs; read-only", &open.Web{}},
-	{"ceph", "rbd", "a pool of Ceph RBD; needs the package with Ceph, see docs/stores.md#ceph-rbd", &open.RBD{}},
-	{"s3", "s3", "a bucket of Amazon S3, Ceph's radosgw, MinIO and others", &open.S3{}},
-	{"obj", "swift", "OpenStack Swift or Ceph's gateway. The keys are Glance's options without swift_store_", &open.Swift{}},
+	{"main", "file", "a folder, local or shared", &file.Driver{}},
+	{"web", "http", "images whose locations are http:// or https:// URLs; read-only", &web.Driver{}},
+	{"ceph", "rbd", "a pool of Ceph RBD; needs the package with Ceph, see docs/stores.md#ceph-rbd", &rbd.Driver{}},
+	{"s3", "s3", "a bucket of Amazon S3, Ceph's radosgw, MinIO and others", &s3.Driver{}},
+	{"obj", "swift", "OpenStack Swift or Ceph's gateway. The keys are Glance's options without swift_store_", &swift.Driver{}},
 }
 
 // TestDocumentationHasAllKeys compares the reference and the example with the declarations of the keys.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"glimpse/backends/open"
+	"glimpse/backends/driver"
 	"glimpse/registry/base/settings"
 )
 
@@ -83,7 +83,7 @@ func (e *example) addStores() {
 		e.addSection(reflect.TypeOf(s.driver).Elem(), indent+"  ")
 		if i == 0 {
 			e.addLine("    ", "# Keys of all types:", "")
-			e.addSection(reflect.TypeFor[open.CommonConfig](), "    # ")
+			e.addSection(reflect.TypeFor[driver.CommonConfig](), "    # ")
 		}
 	}
 }

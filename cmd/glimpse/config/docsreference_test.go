@@ -7,8 +7,9 @@ import (
 	"regexp"
 	"strings"
 
-	"glimpse/backends"
+	"glimpse/backends/driver"
 	"glimpse/backends/open"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/base/settings"
 )
 
@@ -64,7 +65,7 @@ func writeReference(c comments) string {
 
 func (r *reference) addStores(f field) {
 	r.addHeading("## stores", f.about+". The default of this section is `"+f.Tag.Get("default")+"`. All types have these keys")
-	r.addKeys("stores.ID.", reflect.TypeFor[open.CommonConfig]())
+	r.addKeys("stores.ID.", reflect.TypeFor[driver.CommonConfig]())
 	for _, s := range storeExamples {
 		r.addHeading("### Type "+s.kind, s.about)
 		r.addKeys("stores.ID.", reflect.TypeOf(s.driver).Elem())
@@ -113,7 +114,7 @@ var typeNames = map[string]string{
 	"bool": "`true`, `false`", "int": "number", "int64": "number", "string": "text", "map[string]string": "names with values",
 	"time.Duration": "duration", "netip.Prefix": "network", "settings.Size": "size", "swift.megabytes": "size", "file.Mode": "octal mode",
 	"config.Percent": "percentage", "config.Weight": "percentage or number", "httpread.Proxy": "text",
-	reflect.TypeFor[Secret]().String(): "secret", reflect.TypeFor[backends.Secret]().String(): "secret",
+	reflect.TypeFor[secret.Text]().String(): "secret", reflect.TypeFor[secret.Text]().String(): "secret",
 }
 
 // values describes the type and the limits of a key.

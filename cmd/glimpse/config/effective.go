@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"glimpse/backends/open"
+	"glimpse/backends/file"
 	"glimpse/registry/base/secret"
 	"glimpse/registry/base/settings"
 	"glimpse/registry/image"
@@ -68,7 +68,7 @@ func (c Config) allKeys() (all []sourcedKey) {
 		}
 	}
 	if c.Registry.Upstream != "" {
-		c.Registry.URL = Secret(c.Registry.Upstream)
+		c.Registry.URL = secret.Text(c.Registry.Upstream)
 	}
 	add("", slices.DeleteFunc(settings.Keys(&c), func(k settings.Key) bool { return k.Path == "stores" }))
 	for _, id := range slices.Sorted(maps.Keys(c.Stores)) {
@@ -122,14 +122,14 @@ func (c Config) Pending(latest, next Config) (paths []string, reloadIsEnough boo
 // describeValue relies on the type Secret, which prints as "***".
 func describeValue(k settings.Key) string {
 	switch v := k.Value.Interface().(type) {
-	case Secret:
+	case secret.Text:
 		if k.Path == "registry.url" {
 			return describeRegistry(v.Reveal())
 		}
 		if v == "" {
 			return ""
 		}
-	case open.Mode:
+	case file.Mode:
 		return fmt.Sprintf("%#o", uint32(v))
 	case []image.Rule, []WarmRule:
 		return secret.Redact(describeRules(v))

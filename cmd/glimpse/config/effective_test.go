@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 )
 
 func loadEffective(t *testing.T, text string, environ []string, sets ...string) Config {
@@ -66,7 +67,7 @@ stores:
 auth: {keystone: {password: s3cret, auth_url: "http://u:s3cret@127.0.0.1:1"}}
 links: {keys: [s3cret890123456789012345678901234567890]}
 notifications: {transport_url: "rabbit://u:s3cret@127.0.0.1:1/"}`, nil)
-	for url, want := range map[Secret]string{
+	for url, want := range map[secret.Text]string{
 		"mysql://u:s3cret@db/glance?password=s3cret": "mysql://***@db/glance",
 		"mysql://u:1/s3cret@db/glance":               "***",
 		"mysql://u:a s3cret@db/glance":               "***",

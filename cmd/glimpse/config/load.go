@@ -12,9 +12,11 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"glimpse/backends/driver"
 	"glimpse/backends/open"
 	"glimpse/registry/base/advice"
 	"glimpse/registry/base/bounded"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/base/settings"
 	"glimpse/registry/base/yamlfile"
 	"glimpse/registry/sqlstore"
@@ -162,7 +164,7 @@ func (c *Config) resolvePaths() {
 		c.Listen.Ops = unixPrefix + settings.ResolvePath(c.DataDir, path)
 	}
 	if path, ok := sqlstore.SQLitePath(c.Registry.URL.Reveal()); ok {
-		c.Registry.URL = Secret("sqlite:" + settings.ResolvePath(c.DataDir, path))
+		c.Registry.URL = secret.Text("sqlite:" + settings.ResolvePath(c.DataDir, path))
 	}
 }
 
@@ -177,7 +179,7 @@ func (c *Config) DefaultPolicyPaths() (paths []string) {
 
 // DecodeStore returns the settings of the store with this id.
 func (c *Config) DecodeStore(id string) (open.Config, error) {
-	return open.Decode(id, c.Stores[id], open.Dirs{Data: c.DataDir, Config: c.FilesDir()})
+	return open.Decode(id, c.Stores[id], driver.Dirs{Data: c.DataDir, Config: c.FilesDir()})
 }
 
 // FilesDir returns the folder for relative paths of configuration files.

@@ -214,7 +214,7 @@ func (c Config) Describe() string {
 		for key := range s {
 			//mutate:replace TestDescriptionContainsNoSecret open.IsSecret(kind, key) => open.IsSecret(kind, key) && false
 			if kind, _ := s["type"].(string); open.IsSecret(kind, key) {
-				stores[id][key] = Secret("")
+				stores[id][key] = secret.Text("")
 			}
 		}
 	}

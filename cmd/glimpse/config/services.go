@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"glimpse/registry/base/settings"
 )
 
 // Services limits the work of the periodic services. It has a field for each service.
@@ -31,8 +33,8 @@ type Services struct {
 
 // DataService has the limits of a service that moves data. 0 selects the default of the service.
 type DataService struct {
-	BytesPerSecond    Bytes `yaml:"bytes_per_second" reload:"true"`                          // 0: the default of the service
-	RequestsPerSecond int   `yaml:"requests_per_second" min:"0" max:"1000000" reload:"true"` // 0: no limit
+	BytesPerSecond    settings.Size `yaml:"bytes_per_second" reload:"true"`                          // 0: the default of the service
+	RequestsPerSecond int           `yaml:"requests_per_second" min:"0" max:"1000000" reload:"true"` // 0: no limit
 }
 
 // RequestService has the limits of a service that moves no data.

@@ -10,7 +10,7 @@ import (
 
 // IsTemporary reports whether a store would keep images in one of TemporaryFolders.
 func (c Config) IsTemporary(store open.Config) bool {
-	f, ok := store.Driver.(*open.File)
+	f, ok := store.Driver.(*file.Driver)
 	return ok && slices.ContainsFunc(f.Place().Folders, func(folder string) bool {
 		return slices.ContainsFunc(c.TemporaryFolders, func(volume string) bool { return file.IsOnVolume(folder, volume) })
 	})

@@ -8,9 +8,6 @@ import (
 	"glimpse/registry/base/settings"
 )
 
-// Bytes is a size in bytes.
-type Bytes = settings.Size
-
 // Percent is a fraction. The configuration contains 5% for 0.05.
 type Percent float64
 
@@ -69,7 +66,7 @@ func (w Weight) String() string {
 func (w Weight) IsNumber() bool { return w.number > 0 }
 
 // Of returns the weight of a node with this size of its cache.
-func (w Weight) Of(cache Bytes) int64 {
+func (w Weight) Of(cache settings.Size) int64 {
 	switch {
 	case w.number > 0:
 		return w.number

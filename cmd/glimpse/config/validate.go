@@ -23,7 +23,7 @@ import (
 var storeID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`)
 
 // minSendRate catches a rate without its unit, which would stop all downloads.
-const minSendRate Bytes = 64 << 10
+const minSendRate settings.Size = 64 << 10
 
 // validate returns all errors of the configuration, and adds the warnings about rules.
 func (c *Config) validate() error {

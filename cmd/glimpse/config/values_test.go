@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/backends/driver"
 	"glimpse/backends/open"
 	"glimpse/backends/s3"
 	"glimpse/bench/testkit"
@@ -253,7 +254,7 @@ func TestSwitchesAcceptBothForms(t *testing.T) {
 			"cache: "+text+"}}\ncache: {share: false}")
 		c, err := Load(file, []string{"GLIMPSE_STORES_MAIN_CONDITIONAL_WRITES=" + text}, nil)
 		testkit.Must(t, err)
-		st, err := open.Decode("main", c.Stores["main"], open.Dirs{})
+		st, err := open.Decode("main", c.Stores["main"], driver.Dirs{})
 		testkit.Must(t, err)
 		if writes := st.Driver.(*s3.Driver).ConditionalWrites; st.Cache != word || writes != word || c.Cache.Share != "off" {
 			t.Errorf("%s: got %q, %q and %q", text, st.Cache, writes, c.Cache.Share)

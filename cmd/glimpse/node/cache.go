@@ -164,7 +164,7 @@ func (v cacheVerification) registerHandlers(mux *http.ServeMux) {
 	handleCommand(mux, opsapi.VerificationPath, func(ctx context.Context, _ struct{}) (any, error) { return v.start(ctx) })
 	mux.HandleFunc("GET "+opsapi.VerificationPath, func(w http.ResponseWriter, _ *http.Request) {
 		if v.auditor == nil {
-			writeJSON(w, opsapi.CacheVerification{}, nil)
+			writeJSON(w, auditing.Progress{}, nil)
 			return
 		}
 		writeJSON(w, v.auditor.FullAudit(), nil)
@@ -172,16 +172,16 @@ func (v cacheVerification) registerHandlers(mux *http.ServeMux) {
 }
 
 // start does not wait for the end.
-func (v cacheVerification) start(ctx context.Context) (opsapi.CacheVerification, error) {
+func (v cacheVerification) start(ctx context.Context) (auditing.Progress, error) {
 	if v.auditor == nil {
-		return opsapi.CacheVerification{}, errors.New("the configuration of the node disables the auditor; set audit.cache_period")
+		return auditing.Progress{}, errors.New("the configuration of the node disables the auditor; set audit.cache_period")
 	}
 	v.auditor.RequestFullAudit()
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
 	if err := v.runner.RunNow(ended, "auditor"); err != nil {
 		v.auditor.CancelFullAudit()
-		return opsapi.CacheVerification{}, err
+		return auditing.Progress{}, err
 	}
 	return v.auditor.FullAudit(), nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/ops/diagnosis"
+	"glimpse/registry/base/settings"
 )
 
 // diskRoom is the space that the file system leaves the disk cache. The zero value means all of cache.disk.size.
@@ -83,7 +84,7 @@ func (n *Node) checkCacheSpace(ctx context.Context) {
 	switch {
 	case now.full && !before.full:
 		const text = diagnosis.DiskFullText // the linter accepts only constants of this package
-		n.log.WarnContext(ctx, text, "path", n.config.Cache.Disk.Path, "available", config.Bytes(now.bytes).String())
+		n.log.WarnContext(ctx, text, "path", n.config.Cache.Disk.Path, "available", settings.Size(now.bytes).String())
 	case before.full && !now.full:
 		n.log.InfoContext(ctx, "the disk cache has space again")
 	}

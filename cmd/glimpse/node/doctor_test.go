@@ -22,6 +22,7 @@ import (
 	"glimpse/cmd/glimpse/ops/diagnosis"
 	"glimpse/cmd/glimpse/ops/doctor"
 	"glimpse/cmd/glimpse/ops/opsapi"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/sqlstore/sqltest"
 )
 
@@ -62,7 +63,7 @@ func (c *clinic) settings(name string, sets ...string) func() (config.Config, er
 	return func() (config.Config, error) {
 		conf, err := config.Load(file, nil, all)
 		if strings.HasSuffix(conf.Registry.URL.Reveal(), "/unused") { // the configuration refuses SQLite for a cluster
-			conf.Registry.URL = config.Secret("sqlite:" + filepath.Join(c.dir, "registry.db"))
+			conf.Registry.URL = secret.Text("sqlite:" + filepath.Join(c.dir, "registry.db"))
 		}
 		return conf, err
 	}

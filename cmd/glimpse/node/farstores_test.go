@@ -24,6 +24,7 @@ import (
 	"glimpse/proxy/images/farstore"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
 )
@@ -81,7 +82,7 @@ func (c *farCloud) start(zone string, stores []string, sets ...string) *testNode
 	file := writeTestFile(t, t.TempDir(), "glimpse.yaml", "stores: {"+strings.Join(keys, ", ")+"}")
 	conf, err := config.Load(file, nil, sets)
 	testkit.Must(t, err)
-	conf.Registry.URL = config.Secret("sqlite:" + filepath.Join(c.dir, "registry.db"))
+	conf.Registry.URL = secret.Text("sqlite:" + filepath.Join(c.dir, "registry.db"))
 	conf.Listen.Peer = testenv.FreeAddress(t)
 	ctx, stop := context.WithCancel(context.Background())
 	log := &testkit.Log{}

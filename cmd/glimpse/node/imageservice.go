@@ -26,8 +26,8 @@ import (
 	"glimpse/proxy/services/caching"
 	"glimpse/proxy/upstream"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/base/vfs"
-	"glimpse/registry/image"
 	"glimpse/registry/periodic"
 )
 
@@ -45,7 +45,7 @@ type imageService struct {
 	quotas    *quota.Service // nil: no quotas
 	admin     *storage.Admin // the same operations, for glimpse doctor
 	caching   *caching.Service
-	deleteKey func(context.Context, uuid.UUID, image.Secret) error // see api.Config
+	deleteKey func(context.Context, uuid.UUID, secret.Text) error // see api.Config
 }
 
 func (s *imageService) openRecords(context.Context) error {

@@ -10,6 +10,7 @@ import (
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/node/memlimit"
 	"glimpse/proxy/images/operations"
+	"glimpse/registry/base/settings"
 )
 
 // applyMemoryPlan sets the size of the memory cache and the limit of the heap, which contains the index of the disk cache.
@@ -27,12 +28,12 @@ func (n *Node) applyMemoryPlan(ctx context.Context, c config.Cache) {
 	}
 	if plan != fitting {
 		n.log.WarnContext(ctx, "the memory cache is smaller than cache.memory.size, because the index of the disk cache needs the rest: "+
-			"give the node more memory", "memory_cache", config.Bytes(plan.Buffers).String(), "index", config.Bytes(index).String())
+			"give the node more memory", "memory_cache", settings.Size(plan.Buffers).String(), "index", settings.Size(index).String())
 	}
 	if limit := debug.SetMemoryLimit(-1); limit < memlimit.MinHeap+index {
 		n.log.WarnContext(ctx, "the limit of the heap is too low for a full disk cache, so the node can become slow or be killed: "+
 			"give it more memory, raise GOMEMLIMIT if it is set, or reduce cache.disk.size",
-			"limit", config.Bytes(limit).String(), "needed", config.Bytes(memlimit.MinHeap+index).String())
+			"limit", settings.Size(limit).String(), "needed", settings.Size(memlimit.MinHeap+index).String())
 	}
 }
 

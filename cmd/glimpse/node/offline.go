@@ -17,6 +17,7 @@ import (
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/base/vfs"
 	"glimpse/registry/image"
 	"glimpse/registry/offline"
@@ -60,7 +61,7 @@ func (n *Node) openSaved(context.Context) error {
 	return nil
 }
 
-func savedLogin(c config.Config) image.Secret {
+func savedLogin(c config.Config) secret.Text {
 	return c.Registry.URL + "\n" + c.API.MetadataEncryptionKey
 }
 

@@ -86,7 +86,7 @@ func (n *Node) newHTTPClient(changes ...func(*http.Transport)) (*http.Client, er
 	return client, err
 }
 
-func keystoneConfig(k config.Keystone, log *slog.Logger) identity.KeystoneConfig {
+func keystoneConfig(k identity.KeystoneConfig, log *slog.Logger) identity.KeystoneConfig {
 	k.Log = log
 	return k
 }

@@ -17,6 +17,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/node/listen"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -126,7 +127,7 @@ func TestImageWithoutHashIsNotCompressed(t *testing.T) {
 	dir, id, disk := t.TempDir(), uuid.New().String(), strings.Repeat("disk", 1<<18)
 	n := startNode(t, discardLog(), "api.compress_downloads=[zstd]", "stores.main.path="+dir)
 	testkit.Must(t, n.runner.Pause(t.Context(), "hash-queue")) // it could add the hash before the download
-	at := image.LocationIn("main", image.Secret("file://"+writeTestFile(t, dir, id, disk)))
+	at := image.LocationIn("main", secret.Text("file://"+writeTestFile(t, dir, id, disk)))
 	at.Status = "active"
 	_, err := n.db.Images.Create(t.Context(), image.Image{
 		ID: id, Status: image.Active, Visibility: image.Public, DiskFormat: new("raw"), Size: new(int64(len(disk))),

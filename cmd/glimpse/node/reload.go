@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"glimpse/backends/driver"
 	"glimpse/backends/open"
 	"glimpse/cluster/membership"
 	"glimpse/cmd/glimpse/config"
@@ -18,6 +19,7 @@ import (
 	"glimpse/cmd/glimpse/node/storage"
 	"glimpse/cmd/glimpse/ops/diagnosis"
 	"glimpse/proxy/access/quota"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/sqlstore"
 )
 
@@ -48,7 +50,7 @@ type reloader struct {
 	waiting atomic.Value // []diagnosis.Problem: the secrets, for other goroutines
 
 	startFiles  diagnosis.StartFiles
-	databaseURL atomic.Pointer[config.Secret] // nil: that of the start
+	databaseURL atomic.Pointer[secret.Text]   // nil: that of the start
 	latest      atomic.Pointer[config.Config] // config, for other goroutines
 	refusal     atomic.Value                  // string: the error of the last reload
 }
@@ -174,7 +176,7 @@ func (r *reloader) prepare(ctx context.Context, next config.Config) (use []func(
 
 func (r *reloader) decodeStores(next config.Config) (all error) {
 	for id, keys := range next.Stores {
-		_, err := open.Decode(id, keys, open.Dirs{Data: r.node.config.DataDir, Config: next.FilesDir()})
+		_, err := open.Decode(id, keys, driver.Dirs{Data: r.node.config.DataDir, Config: next.FilesDir()})
 		all = errors.Join(all, err)
 	}
 	return all

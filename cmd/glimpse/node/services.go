@@ -15,6 +15,7 @@ import (
 	"glimpse/proxy/images/hashing"
 	"glimpse/proxy/images/operations"
 	"glimpse/registry"
+	"glimpse/registry/base/settings"
 	"glimpse/registry/periodic"
 	"glimpse/registry/sqlstore"
 )
@@ -43,7 +44,7 @@ func serviceLimits(c config.Config) map[string]periodic.Limits {
 	for name, l := range c.Services.Limits() {
 		all[name] = periodic.Limits{Bytes: int64(l.BytesPerSecond), Requests: int64(l.RequestsPerSecond)}
 	}
-	setDefault := func(name string, bytes config.Bytes, urgent bool) {
+	setDefault := func(name string, bytes settings.Size, urgent bool) {
 		l := all[name]
 		l.Bytes, l.Urgent = cmp.Or(l.Bytes, int64(bytes)), urgent
 		all[name] = l

@@ -16,6 +16,7 @@ import (
 	"uuid"
 
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -70,7 +71,7 @@ func TestServicesDeleteOnlyDataWithoutAUse(t *testing.T) {
 	u.expect(204, "DELETE", disk+"/holds/host", "")
 	n.expectFile("after the hold", file, false)
 
-	at := image.LocationIn("archive", image.Secret("file://"+oldFile))
+	at := image.LocationIn("archive", secret.Text("file://"+oldFile))
 	at.Status = "active"
 	old := image.Image{ID: oldID, Status: image.Active, Visibility: image.Public, Locations: []image.Location{at}}
 	_, err := n.db.Images.Create(t.Context(), old)

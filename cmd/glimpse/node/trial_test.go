@@ -14,6 +14,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/services/auditing"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -22,7 +23,7 @@ func TestStoresOfTrialKeepData(t *testing.T) {
 	file := filepath.Join(folder, id)
 	testkit.Must(t, os.WriteFile(file, []byte("data"), 0o600))
 	n := startNode(t, discardLog(), "trial=true", "stores.main.type=file", "stores.main.path="+folder, "import.glance_urls=[http://127.0.0.1:1]")
-	at := image.LocationIn("main", image.Secret("file://"+file))
+	at := image.LocationIn("main", secret.Text("file://"+file))
 	at.Status = "active"
 	_, err := n.db.Images.Create(t.Context(), image.Image{ID: id, Status: image.Active, Visibility: image.Public, Locations: []image.Location{at}})
 	testkit.Must(t, err)

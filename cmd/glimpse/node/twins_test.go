@@ -10,6 +10,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -65,12 +66,12 @@ func TestDoctorExplainsDeletionsThatWait(t *testing.T) {
 		"stores.alias.zone=main", "stores.old.zone=main", "stores.old.read_only=true")
 	id := path.Base(n.user().upload("", "data"))
 	_, err := n.db.Images.Update(t.Context(), id, func(m *image.Image) error {
-		m.Locations = []image.Location{image.LocationIn("gone", image.Secret("file:///gone/"+id))}
+		m.Locations = []image.Location{image.LocationIn("gone", secret.Text("file:///gone/"+id))}
 		return nil
 	})
 	testkit.Must(t, err)
 	for _, store := range []string{"main", "old"} {
-		_, err := n.db.Deletions.ReleaseObject(t.Context(), id, store, n.id, image.Secret("file://"+filepath.Join(c.dir, store, id)))
+		_, err := n.db.Deletions.ReleaseObject(t.Context(), id, store, n.id, secret.Text("file://"+filepath.Join(c.dir, store, id)))
 		testkit.Must(t, err)
 	}
 	_, err = n.db.Deletions.ReleaseObject(t.Context(), id, "gone", registry.UnknownNode, "file:///gone/lost")

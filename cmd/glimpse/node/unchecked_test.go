@@ -9,6 +9,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/proxy/images/origin/origintest"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -17,7 +18,7 @@ func (r *testNode) addFilesOfGlance(store, dir, data string, copies ...string) (
 	id = origintest.Queue(r.t, r.db.Images, nil).ID
 	var locations []image.Location
 	for i, stored := range copies {
-		url := image.Secret("file://" + writeTestFile(r.t, dir, fmt.Sprint(id, ".", i), stored))
+		url := secret.Text("file://" + writeTestFile(r.t, dir, fmt.Sprint(id, ".", i), stored))
 		locations = append(locations, image.Location{URL: url, Metadata: map[string]string{"store": store}, Status: "active"})
 	}
 	_, err := r.db.Images.Update(r.t.Context(), id, func(m *image.Image) error {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -13,7 +14,7 @@ func TestStatusNamesLocationThatStopsAllDeletions(t *testing.T) {
 	n := startNode(t, discardLog())
 	old := n.upload("old")
 	_, err := n.db.Images.Update(t.Context(), old, func(m *image.Image) error {
-		m.Locations = []image.Location{{URL: image.Secret(strings.Repeat("QUJD", 16)), Status: "active"}}
+		m.Locations = []image.Location{{URL: secret.Text(strings.Repeat("QUJD", 16)), Status: "active"}}
 		return nil
 	})
 	testkit.Must(t, err)

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/backends/driver"
 	"glimpse/backends/file"
 	"glimpse/backends/open"
 	"glimpse/bench/testenv"
@@ -280,7 +281,7 @@ func loadMainStore(t *testing.T, values string) (config.Config, open.Config) {
 	testkit.Must(t, os.WriteFile(file, []byte(at[string](secret, "stringData", "glimpse.yaml")), 0o600))
 	c, err := config.Load(file, nil, nil)
 	testkit.Must(t, err)
-	store, err := open.Decode("main", c.Stores["main"], open.Dirs{Data: c.DataDir})
+	store, err := open.Decode("main", c.Stores["main"], driver.Dirs{Data: c.DataDir})
 	testkit.Must(t, err)
 	return c, store
 }
@@ -289,7 +290,7 @@ func TestModesAndSwitchesSurviveHelm(t *testing.T) {
 	const values = "config: {stores: {main: {type: file, path: images, cache: off, file_perm: %s}}}"
 	for text, want := range map[string]file.Mode{"0640": 0o640, "0600": 0o600, "644": 0o644, `"440"`: 0o440} {
 		_, store := loadMainStore(t, fmt.Sprintf(values, text))
-		if store.Driver.(*open.File).FilePerm != want || store.Cache != "off" {
+		if store.Driver.(*file.Driver).FilePerm != want || store.Cache != "off" {
 			t.Errorf("%s: got %+v and %q", text, store.Driver, store.Cache)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/gophercloud/gophercloud/v2/openstack/identity/v3/tokens"
 
 	"glimpse/registry/base/pause"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 )
 
 // errUnknownToken means that a token is invalid, expired or revoked.
@@ -319,7 +319,7 @@ type Catalog struct {
 var ErrNoEndpoint = errors.New("Keystone's catalog has no such endpoint")
 
 // Endpoint returns the URL of a service, in any region if region is "". Its errors have neither token nor response.
-func (c Catalog) Endpoint(ctx context.Context, token image.Secret, service, iface, region string) (string, error) {
+func (c Catalog) Endpoint(ctx context.Context, token secret.Text, service, iface, region string) (string, error) {
 	if c.AuthURL == "" {
 		return "", errors.New("there is no Keystone in the configuration")
 	}

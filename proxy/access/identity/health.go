@@ -11,7 +11,7 @@ import (
 	"glimpse/registry/base/advice"
 	"glimpse/registry/base/dial"
 	"glimpse/registry/base/pause"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 )
 
 const (
@@ -196,7 +196,7 @@ func (k *KeystoneAuth) Probe(ctx context.Context) {
 	err := v.outageErr
 	v.mu.Unlock()
 	if isValidationRejection(err) {
-		token := cmp.Or(v.refusedToken.Load(), new(image.Secret(k.client.provider.Token())))
+		token := cmp.Or(v.refusedToken.Load(), new(secret.Text(k.client.provider.Token())))
 		ctx, cancel := context.WithTimeout(ctx, validationTimeout)
 		defer cancel()
 		if _, err := k.client.requestValidation(ctx, token.Reveal(), ""); !isFailure(err) {

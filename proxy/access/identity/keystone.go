@@ -11,14 +11,15 @@ import (
 	"strings"
 	"time"
 
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
 // KeystoneConfig has the address of Keystone, and the service user or an application credential instead.
 type KeystoneConfig struct {
-	AuthURL  string       `yaml:"auth_url" default:"http://127.0.0.1:5000/v3"` // address of Keystone
-	Username string       `yaml:"username" default:"glance" reload:"true"`     // the service user
-	Password image.Secret `yaml:"password" reload:"true"`                      // its password
+	AuthURL  string      `yaml:"auth_url" default:"http://127.0.0.1:5000/v3"` // address of Keystone
+	Username string      `yaml:"username" default:"glance" reload:"true"`     // the service user
+	Password secret.Text `yaml:"password" reload:"true"`                      // its password
 	// the project to which the service user logs in
 	ProjectName       string `yaml:"project_name" default:"service" reload:"true"`
 	UserDomainName    string `yaml:"user_domain_name" default:"Default" reload:"true"`    // domain of the service user
@@ -26,8 +27,8 @@ type KeystoneConfig struct {
 	UserDomainID      string `yaml:"user_domain_id" reload:"true" rare:"true"`            // replaces user_domain_name
 	ProjectDomainID   string `yaml:"project_domain_id" reload:"true" rare:"true"`         // replaces project_domain_name
 	// an application credential, instead of username and password
-	ApplicationCredentialID     string       `yaml:"application_credential_id" reload:"true"`
-	ApplicationCredentialSecret image.Secret `yaml:"application_credential_secret" reload:"true"` // its secret
+	ApplicationCredentialID     string      `yaml:"application_credential_id" reload:"true"`
+	ApplicationCredentialSecret secret.Text `yaml:"application_credential_secret" reload:"true"` // its secret
 	// the node uses the endpoints of this region in Keystone's catalog; "": of any region
 	RegionName string `yaml:"region_name"`
 	// the node validates tokens at Keystone's endpoint with this interface; "": at auth_url

@@ -15,6 +15,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -107,7 +108,7 @@ func TestTokensOfRealKeystoneAreValidated(t *testing.T) {
 	checkKind(t, err, image.Unauthenticated)
 
 	byCredential := c
-	byCredential.ApplicationCredentialID, byCredential.ApplicationCredentialSecret = made.Credential.ID, image.Secret(made.Credential.Secret)
+	byCredential.ApplicationCredentialID, byCredential.ApplicationCredentialSecret = made.Credential.ID, secret.Text(made.Credential.Secret)
 	// This user may not validate the tokens of others. That is an error of the node's
 	// configuration, so the caller gets 503 and not 401.
 	withoutRole := newAuth(t, byCredential)
@@ -167,7 +168,7 @@ func TestRealKeystoneRefusesEndedTrustOrNode(t *testing.T) {
 		{"demo", "demo", admin, image.Unavailable},
 	} {
 		k := newAuth(t, KeystoneConfig{
-			AuthURL: url, Username: c.user, Password: image.Secret(c.user + "pw"), ProjectName: c.project,
+			AuthURL: url, Username: c.user, Password: secret.Text(c.user + "pw"), ProjectName: c.project,
 			UserDomainID: "default", ProjectDomainID: "default", OwnTokens: c.user == "",
 		})
 		_, err := authenticate(t, k, Request{Token: c.token})

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 
 	"golang.org/x/time/rate"
@@ -29,7 +30,7 @@ const (
 
 // validator validates tokens with Keystone and caches the results. Requests with the same token share one validation.
 type validator struct {
-	refusedToken atomic.Pointer[image.Secret] // see KeystoneAuth.Probe
+	refusedToken atomic.Pointer[secret.Text] // see KeystoneAuth.Probe
 	// requestValidation accepts an expired token if the request has a service token.
 	requestValidation  func(ctx context.Context, token, service string) (tokenInfo, error)
 	ttl                time.Duration
@@ -184,7 +185,7 @@ func (v *validator) runValidation(key tokenKey, token, service string, pending *
 	start := time.Now()
 	pending.info, pending.err = v.requestValidation(ctx, token, service)
 	if isValidationRejection(pending.err) {
-		v.refusedToken.Store(new(image.Secret(token)))
+		v.refusedToken.Store(new(secret.Text(token)))
 	}
 	v.finishValidation(key, start, pending)
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -71,7 +72,7 @@ func FuzzSignedLink(f *testing.F) {
 var swiftDigests = map[string]func() hash.Hash{"sha1": sha1.New, "sha256": sha256.New, "sha512": sha512.New}
 
 // swiftQueries returns a temporary URL in all forms that Swift accepts.
-func swiftQueries(key image.Secret, method, path string, expires int64) (queries []url.Values) {
+func swiftQueries(key secret.Text, method, path string, expires int64) (queries []url.Values) {
 	for name, digest := range swiftDigests {
 		h := hmac.New(digest, []byte(key))
 		fmt.Fprintf(h, "%s\n%d\n%s", method, expires, path)
@@ -89,7 +90,7 @@ func swiftQueries(key image.Secret, method, path string, expires int64) (queries
 // No signature and no expiry permit more than the key has signed: HEAD for one path, until one time.
 func FuzzSwiftURL(f *testing.F) {
 	const signedPath, signedExpiry = "/v1/AUTH_a/glance/id", 1000
-	o := Options{SwiftKeys: []image.Secret{newKey, oldKey}}
+	o := Options{SwiftKeys: []secret.Text{newKey, oldKey}}
 	for _, q := range swiftQueries(oldKey, "HEAD", signedPath, signedExpiry) {
 		f.Add(true, signedPath, q.Get(swiftSignature), q.Get(swiftExpiry), uint32(signedExpiry))
 	}
@@ -109,7 +110,7 @@ func FuzzSignedSwiftURL(f *testing.F) {
 	f.Add("/v1/AUTH_a/glance/id", uint32(1000))
 	f.Add("/v1/a b/\n/%2F", uint32(1<<32-1))
 	f.Fuzz(func(t *testing.T, path string, expires uint32) {
-		own, other := Options{SwiftKeys: []image.Secret{oldKey}}, Options{SwiftKeys: []image.Secret{newKey}}
+		own, other := Options{SwiftKeys: []secret.Text{oldKey}}, Options{SwiftKeys: []secret.Text{newKey}}
 		end := time.Unix(int64(expires), 0)
 		for _, q := range swiftQueries(oldKey, "GET", path, end.Unix()) {
 			if err := own.CheckSwift("GET", path, q, end); err != nil {

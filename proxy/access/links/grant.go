@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -72,14 +73,14 @@ func (g Grant) unlessExpired(now time.Time) (Grant, error) {
 	return g, nil
 }
 
-func sign(digest func() hash.Hash, key image.Secret, text string) []byte {
+func sign(digest func() hash.Hash, key secret.Text, text string) []byte {
 	h := hmac.New(digest, []byte(key))
 	_, _ = h.Write([]byte(text)) // never fails
 	return h.Sum(nil)
 }
 
-func isSigned(digest func() hash.Hash, keys []image.Secret, text string, mac []byte) bool {
-	return slices.ContainsFunc(keys, func(key image.Secret) bool { return hmac.Equal(mac, sign(digest, key, text)) })
+func isSigned(digest func() hash.Hash, keys []secret.Text, text string, mac []byte) bool {
+	return slices.ContainsFunc(keys, func(key secret.Text) bool { return hmac.Equal(mac, sign(digest, key, text)) })
 }
 
 // signatures match both parameters with their values. Some clients escape underscores, or the whole query.

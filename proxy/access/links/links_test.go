@@ -6,17 +6,18 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
 var (
-	oldKey = image.Secret(strings.Repeat("a", minKeyLength))
-	newKey = image.Secret(strings.Repeat("b", minKeyLength))
+	oldKey = secret.Text(strings.Repeat("a", minKeyLength))
+	newKey = secret.Text(strings.Repeat("b", minKeyLength))
 	grant  = Grant{ImageID: "id", Created: 5, Expires: 1000, Raw: true, Project: "p", User: "u"}
 	before = time.Unix(999, 0)
 )
 
-func withKeys(keys ...image.Secret) Options { return Options{Keys: keys} }
+func withKeys(keys ...secret.Text) Options { return Options{Keys: keys} }
 
 func TestChangedLinkIsRefused(t *testing.T) {
 	o := withKeys(oldKey)
@@ -54,7 +55,7 @@ func TestNodesInNeighbouringStepsOfKeyChangeAcceptEachOthersLinks(t *testing.T) 
 			}
 		}
 	}
-	for _, o := range []Options{steps[3], {}, {SwiftKeys: []image.Secret{oldKey}}} {
+	for _, o := range []Options{steps[3], {}, {SwiftKeys: []secret.Text{oldKey}}} {
 		if _, err := o.Check("id", steps[0].Sign(grant), before); err == nil {
 			t.Error("a node without the key accepts the link")
 		}
@@ -74,7 +75,7 @@ func TestSwiftURLs(t *testing.T) {
 		forPUT      = "temp_url_sig=f835d5491267035a30d7512f2584868dd0182af4&temp_url_expires=1000"
 		forNetwork  = "temp_url_sig=ae50d5177ae756a11aca027bce02d5a75f52fdfe&temp_url_expires=1000&temp_url_ip_range=192.0.2.1"
 	)
-	o := Options{SwiftKeys: []image.Secret{newKey, oldKey}}
+	o := Options{SwiftKeys: []secret.Text{newKey, oldKey}}
 	for _, c := range []struct {
 		valid               bool
 		method, path, query string
@@ -111,12 +112,12 @@ func TestUnsafeKeysAreRefused(t *testing.T) {
 		inFront bool
 		want    string
 	}{
-		{Options{Keys: []image.Secret{oldKey}, SwiftKeys: []image.Secret{newKey}}, false, ""},
+		{Options{Keys: []secret.Text{oldKey}, SwiftKeys: []secret.Text{newKey}}, false, ""},
 		{Options{}, true, ""},
 		{withKeys(oldKey), true, "links.keys"},
 		{withKeys(oldKey, ""), false, "links.keys"},
-		{Options{SwiftKeys: []image.Secret{"short"}}, false, "links.swift_keys"},
-		{Options{Keys: []image.Secret{newKey, oldKey}, SwiftKeys: []image.Secret{oldKey}}, false, "links.swift_keys"},
+		{Options{SwiftKeys: []secret.Text{"short"}}, false, "links.swift_keys"},
+		{Options{Keys: []secret.Text{newKey, oldKey}, SwiftKeys: []secret.Text{oldKey}}, false, "links.swift_keys"},
 	} {
 		got := ""
 		c.Validate(c.inFront, func(key, _ string, _ ...any) { got += key })

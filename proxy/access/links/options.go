@@ -4,15 +4,15 @@ import (
 	"slices"
 	"time"
 
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 )
 
 // Options are the section links of the configuration.
 type Options struct {
 	// secrets of at least 32 characters, the same on all nodes. The first one signs links, and all are accepted; []: no links
-	Keys []image.Secret `yaml:"keys" reload:"true"`
+	Keys []secret.Text `yaml:"keys" reload:"true"`
 	// secrets with which Ironic signs temporary URLs of Swift. Each one gives access to all active images; []: no such URLs
-	SwiftKeys []image.Secret `yaml:"swift_keys" reload:"true"`
+	SwiftKeys []secret.Text `yaml:"swift_keys" reload:"true"`
 	// a link from Glance's request tempurl is valid for this time
 	TempURLLifetime time.Duration `yaml:"temp_url_lifetime" default:"5m" min:"1s" max:"8784h" reload:"true" rare:"true"`
 	// the longest time for which a new link is valid
@@ -27,20 +27,20 @@ func (o Options) Enabled() bool { return len(o.Keys) > 0 }
 
 // Validate reports each mistake with its key. inFront is true for a node without a database.
 func (o Options) Validate(inFront bool, bad func(key, format string, args ...any)) {
-	check := func(name string, keys []image.Secret) {
+	check := func(name string, keys []secret.Text) {
 		//mutate:false TestUnsafeKeysAreRefused
 		if inFront && len(keys) > 0 {
 			bad(name, "a node in front of another Image service can't check an image without a token; remove the keys")
 		}
 		//mutate:false TestUnsafeKeysAreRefused
-		if slices.ContainsFunc(keys, func(k image.Secret) bool { return len(k) < minKeyLength }) {
+		if slices.ContainsFunc(keys, func(k secret.Text) bool { return len(k) < minKeyLength }) {
 			bad(name, "each key needs at least %d characters; `openssl rand -hex 32` makes one", minKeyLength)
 		}
 	}
 	check("links.keys", o.Keys)
 	check("links.swift_keys", o.SwiftKeys)
 	//mutate:false TestUnsafeKeysAreRefused
-	if slices.ContainsFunc(o.SwiftKeys, func(k image.Secret) bool { return slices.Contains(o.Keys, k) }) {
+	if slices.ContainsFunc(o.SwiftKeys, func(k secret.Text) bool { return slices.Contains(o.Keys, k) }) {
 		bad("links.swift_keys", "must differ from links.keys, because Ironic knows these keys")
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 )
 
 // A short link has its grant in a segment of the path, for programs that accept no query and at most MaxShortLength characters.
@@ -44,7 +44,7 @@ func (o Options) SignShort(g Grant) string {
 	return shortPrefix + encoding.EncodeToString(append(b, shortMAC(o.Keys[0], g.ImageID, b)...))
 }
 
-func shortMAC(key image.Secret, imageID string, payload []byte) []byte {
+func shortMAC(key secret.Text, imageID string, payload []byte) []byte {
 	return sign(sha256.New, key, shortPurpose+imageID+"\n"+string(payload))[:shortMACSize]
 }
 
@@ -65,7 +65,7 @@ func (o Options) CheckShort(imageID, segment string, now time.Time) (Grant, erro
 	}
 	payload, mac := b[:len(b)-shortMACSize], b[len(b)-shortMACSize:]
 	//mutate:false TestShortLinkHasTheSameGrant
-	if !slices.ContainsFunc(o.Keys, func(key image.Secret) bool { return hmac.Equal(mac, shortMAC(key, imageID, payload)) }) {
+	if !slices.ContainsFunc(o.Keys, func(key secret.Text) bool { return hmac.Equal(mac, shortMAC(key, imageID, payload)) }) {
 		return Grant{}, errInvalid
 	}
 	g := Grant{ImageID: imageID, Raw: payload[0]&flagRaw != 0, Admin: payload[0]&flagAdmin != 0}

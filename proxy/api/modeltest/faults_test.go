@@ -9,6 +9,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -253,7 +254,7 @@ func (l faultyRegistry) ReplaceData(ctx context.Context, copies []registry.Conve
 	return m, err
 }
 
-func (l faultyRegistry) SaveLocator(ctx context.Context, token string, at image.Secret) error {
+func (l faultyRegistry) SaveLocator(ctx context.Context, token string, at secret.Text) error {
 	return l.faults.runStep("note", errUnavailable, func() error { return l.Registry.SaveLocator(ctx, token, at) })
 }
 

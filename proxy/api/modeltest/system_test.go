@@ -19,6 +19,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/images/operations"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
 )
@@ -323,7 +324,7 @@ func (w *system) addGlanceImage(data []byte, md5Too, sha512Too bool) {
 			sum := sha512.Sum512(data)
 			m.HashAlgo, m.HashValue = new("sha512"), new(hex.EncodeToString(sum[:]))
 		}
-		m.Locations = []image.Location{{URL: image.Secret(at.Reveal()), Metadata: map[string]string{"store": "main"}, Status: "active"}}
+		m.Locations = []image.Location{{URL: secret.Text(at.Reveal()), Metadata: map[string]string{"store": "main"}, Status: "active"}}
 		return nil
 	})
 	testkit.Must(w.t, err)

@@ -4,14 +4,15 @@ import (
 	"strings"
 	"time"
 
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
 // Options select optional attributes of an image.
 type Options struct {
-	Stores    bool         // true: show the ids of the image's stores
-	DirectURL image.Secret // location of the data for direct_url; "": not shown
-	Locations bool         // true: show all locations and their metadata
+	Stores    bool        // true: show the ids of the image's stores
+	DirectURL secret.Text // location of the data for direct_url; "": not shown
+	Locations bool        // true: show all locations and their metadata
 }
 
 // hiddenProperties are never shown.

@@ -8,6 +8,7 @@ import (
 	"glimpse/backends"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -47,7 +48,7 @@ func (s *Service) checkClientCall(ctx context.Context, q message) error {
 	if q.Op != opInUse {
 		return errors.New("only members of the cluster may use the stores of other nodes")
 	}
-	recorded, err := s.cfg.Registry.IsReferenced(ctx, image.LocationIn(q.Store, image.Secret(q.At.URL)))
+	recorded, err := s.cfg.Registry.IsReferenced(ctx, image.LocationIn(q.Store, secret.Text(q.At.URL)))
 	//mutate:false TestClientAsksOnlyWhetherRecordedLocationIsInUse
 	if err == nil && !recorded {
 		return errors.New("only members of the cluster may ask about a location that no image has")

@@ -18,6 +18,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -43,7 +44,7 @@ func (d faultyDatabase) LoadUpload(context.Context, string) (registry.Upload, re
 	return newUpload, registry.PublicName{}, d.faults["LoadUpload"]
 }
 
-func (d faultyDatabase) SaveLocator(context.Context, string, image.Secret) error {
+func (d faultyDatabase) SaveLocator(context.Context, string, secret.Text) error {
 	return d.faults["SaveLocator"]
 }
 

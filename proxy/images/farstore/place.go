@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"glimpse/backends"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -22,7 +23,7 @@ var errSecretURL = errors.New("the location contains the credentials of a user, 
 // toPlace removes the credentials from a location. It fails if the receiver could not find them in the database.
 func toPlace(at backends.Locator) (place, error) {
 	//mutate:replace TestCredentialsDoNotTravel image.WithoutCredentials( => (
-	url := image.WithoutCredentials(image.Secret(at.Reveal())).Reveal()
+	url := image.WithoutCredentials(secret.Text(at.Reveal())).Reveal()
 	p := place{URL: []byte(url), Own: at.IsOwn(), Borrowed: at.IsBorrowed(), Stripped: url != at.Reveal()}
 	isWeb := strings.HasPrefix(strings.ToLower(url), "http")
 	//mutate:false TestCredentialsDoNotTravel
@@ -39,7 +40,7 @@ func toPlace(at backends.Locator) (place, error) {
 
 // locator returns the location with the credentials in one of the known URLs: that of the same object, or else one in the
 // same bucket or container.
-func (p place) locator(known ...image.Secret) (at backends.Locator, err error) {
+func (p place) locator(known ...secret.Text) (at backends.Locator, err error) {
 	url := string(p.URL)
 	if p.Stripped {
 		folder, key := cutKey(url)
@@ -76,12 +77,12 @@ func (s *Service) findLocator(ctx context.Context, p place) (backends.Locator, e
 	if !p.Stripped {
 		return p.locator()
 	}
-	imageID, _, _ := backends.ParseImageKey(image.ParseObject(image.Secret(p.URL)).Key)
+	imageID, _, _ := backends.ParseImageKey(image.ParseObject(secret.Text(p.URL)).Key)
 	owners, err := s.cfg.Registry.ObjectOwners(ctx, []string{imageID})
 	if err != nil {
 		return backends.Locator{}, err
 	}
-	var known []image.Secret
+	var known []secret.Text
 	for _, up := range owners.Uploads {
 		known = append(known, up.Locator)
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"glimpse/backends"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -11,14 +12,14 @@ func TestPlaceGetsOnlyCredentialsOfItsBucket(t *testing.T) {
 	const exact, neighbour = "s3://own:key@host/bucket/x", "s3://near:key@host/bucket/y"
 	p := place{URL: []byte(image.WithoutCredentials(exact).Reveal()), Own: true, Stripped: true}
 	for name, c := range map[string]struct {
-		known []image.Secret
+		known []secret.Text
 		want  string // "": an error
 	}{
-		"same object":    {[]image.Secret{neighbour, exact, neighbour}, exact},
-		"same bucket":    {[]image.Secret{neighbour}, "s3://near:key@host/bucket/x"},
-		"other bucket":   {[]image.Secret{"s3://own:key@host/other/x"}, ""},
-		"other host":     {[]image.Secret{"s3://own:key@other/bucket/x"}, ""},
-		"no credentials": {[]image.Secret{image.Secret(p.URL)}, ""},
+		"same object":    {[]secret.Text{neighbour, exact, neighbour}, exact},
+		"same bucket":    {[]secret.Text{neighbour}, "s3://near:key@host/bucket/x"},
+		"other bucket":   {[]secret.Text{"s3://own:key@host/other/x"}, ""},
+		"other host":     {[]secret.Text{"s3://own:key@other/bucket/x"}, ""},
+		"no credentials": {[]secret.Text{secret.Text(p.URL)}, ""},
 	} {
 		if at, err := p.locator(c.known...); at.Reveal() != c.want || (err != nil) != (c.want == "") {
 			t.Errorf("%s: %q, %v", name, at.Reveal(), err)

@@ -14,7 +14,7 @@ import (
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
 	"glimpse/registry/base/pause"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/sqlstore/sqltest"
 )
 
@@ -80,7 +80,7 @@ func TestOtherCallsStayWithTheirWorker(t *testing.T) {
 
 type readOnlyDatabase struct{ Registry }
 
-func (readOnlyDatabase) SaveLocator(context.Context, string, image.Secret) error {
+func (readOnlyDatabase) SaveLocator(context.Context, string, secret.Text) error {
 	return &registry.DatabaseOutage{Err: errors.New("read-only"), ReadOnly: true}
 }
 

@@ -20,7 +20,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/sqlstore/sqltest"
 )
 
@@ -152,7 +152,7 @@ func TestCredentialsDoNotTravel(t *testing.T) {
 	}}, nil)
 	up := s.beginUpload("far", "caller")
 	bucket := "s3://access:se/cret@host/bucket/"
-	testkit.Must(t, s.db.SaveLocator(t.Context(), up.Token, image.Secret(bucket+up.ImageID+"-"+up.Token)))
+	testkit.Must(t, s.db.SaveLocator(t.Context(), up.Token, secret.Text(bucket+up.ImageID+"-"+up.Token)))
 	for _, key := range []string{up.ImageID + "-" + up.Token, up.ImageID} {
 		own := backends.NewLocator(bucket + key).AsOwn()
 		_, err := s.store.Stat(t.Context(), own)

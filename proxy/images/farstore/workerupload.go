@@ -10,6 +10,7 @@ import (
 	"glimpse/backends"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -74,7 +75,7 @@ func (c *call) write(ctx context.Context, st origin.Store, q message) error {
 	if a.At, err = toPlace(out.Locator().AsOwn()); err == nil {
 		// This fails unless the upload runs. The store has no data yet, so the reaper can find all data after a crash.
 		//mutate:delete TestWorkerWritesOnlyForRunningUploadOfCaller
-		err = checkRunning(u.registry.SaveLocator(ctx, up.Token, image.Secret(out.Locator().Reveal())))
+		err = checkRunning(u.registry.SaveLocator(ctx, up.Token, secret.Text(out.Locator().Reveal())))
 	}
 	//mutate:false TestWorkerWithReadOnlyDatabaseDeclines
 	if registry.IsReadOnly(err) { // another worker may reach the primary server
@@ -165,7 +166,7 @@ func (u *upload) begin(q message) error {
 // claim asks the database for Glance's name.
 func (u *upload) claim(ctx context.Context, name backends.PublicName) error {
 	err := registry.OutlastOutage(ctx, func() error {
-		return u.registry.ClaimName(ctx, u.Token, registry.PublicName{URL: image.Secret(name.At.Reveal()), Identity: name.Identity})
+		return u.registry.ClaimName(ctx, u.Token, registry.PublicName{URL: secret.Text(name.At.Reveal()), Identity: name.Identity})
 	})
 	if errors.Is(err, registry.ErrNameInUse) {
 		return backends.ErrExists

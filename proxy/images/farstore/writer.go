@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"glimpse/backends"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 )
 
 // cancelTimeout limits the wait for a worker that removes unfinished data. Afterwards, the caller disposes of the upload.
@@ -41,7 +41,7 @@ func (s *Store) Create(ctx context.Context, key string, size int64) (backends.Wr
 }
 
 // loadLocator returns the URL that the worker has recorded for an upload, with the credentials of the store.
-func (s *Store) loadLocator(ctx context.Context, token string) (image.Secret, error) {
+func (s *Store) loadLocator(ctx context.Context, token string) (secret.Text, error) {
 	up, _, err := s.service.cfg.Registry.LoadUpload(ctx, token)
 	return up.Locator, err
 }
@@ -50,7 +50,7 @@ func (s *Store) loadLocator(ctx context.Context, token string) (image.Secret, er
 type writer struct {
 	ctx      context.Context
 	link     *link
-	recorded image.Secret
+	recorded secret.Text
 	at       backends.Locator
 
 	publish, holes bool

@@ -12,6 +12,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
 )
@@ -43,7 +44,7 @@ func TestObjectGetsGlancesNameOnlyIfTheDatabaseGrantsIt(t *testing.T) {
 		testkit.Must(t, err)
 		w.(backends.PublicWriter).Publish(nil)
 		if !isFree { // the reaper will delete whatever has the name
-			_, err := s.db.ReleaseObject(t.Context(), up.ImageID, "far", "other", image.Secret(name.At.Reveal()))
+			_, err := s.db.ReleaseObject(t.Context(), up.ImageID, "far", "other", secret.Text(name.At.Reveal()))
 			testkit.Must(t, err)
 		}
 		w.Write([]byte("data"))

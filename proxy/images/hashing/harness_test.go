@@ -12,6 +12,7 @@ import (
 	"glimpse/proxy/images/origin"
 	"glimpse/proxy/images/origin/origintest"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
 
@@ -89,7 +90,7 @@ func (b *bench) importing(data []byte, claim string) image.Image {
 	testkit.Must(b.t, err)
 	m, err = b.reg.Update(b.t.Context(), m.ID, func(m *image.Image) error {
 		m.Size = new(int64(len(data)))
-		m.Locations = []image.Location{{URL: image.Secret("mem://m/" + m.ID), Metadata: map[string]string{"store": "main"}, Status: "active"}}
+		m.Locations = []image.Location{{URL: secret.Text("mem://m/" + m.ID), Metadata: map[string]string{"store": "main"}, Status: "active"}}
 		if claim == "" {
 			return m.SetStatus(image.Active)
 		}

@@ -12,6 +12,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/proxy/images/operations"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -87,7 +88,7 @@ func (r crashingRegistry) BeginCopy(ctx context.Context, id, store, node string)
 	return r.begin(func() (registry.Upload, error) { return r.Registry.BeginCopy(ctx, id, store, node) })
 }
 
-func (r crashingRegistry) SaveLocator(ctx context.Context, token string, at image.Secret) error {
+func (r crashingRegistry) SaveLocator(ctx context.Context, token string, at secret.Text) error {
 	return r.write(func() error { return r.Registry.SaveLocator(ctx, token, at) })
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/proxy/formats/unpack"
 	"glimpse/proxy/images/importing/plugins"
 	"glimpse/proxy/images/operations"
 	"glimpse/registry"
@@ -275,7 +276,7 @@ func (s *Service) addStore(ctx context.Context, j *job, p parameters, store stri
 	if len(m.Locations) == 0 || isRaw(m) {
 		err := s.importData(ctx, j, p, m, store, false)
 		//mutate:false TestRootFileSystemIsImportedUnlessCut
-		if errors.Is(err, plugins.ErrOtherFile) {
+		if errors.Is(err, unpack.ErrOtherFile) {
 			err = s.importData(ctx, j, p, m, store, true)
 		}
 		j.sizes.Store(store, j.copied.Load())

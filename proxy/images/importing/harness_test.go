@@ -27,6 +27,7 @@ import (
 	"glimpse/proxy/images/origin/origintest"
 	"glimpse/registry"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/periodic"
 	"glimpse/registry/sqlstore/sqltest"
@@ -287,7 +288,7 @@ func (b *blockedBody) Close() error {
 }
 
 // openRemote is Open for images of other regions.
-func (w *fakeWeb) openRemote(ctx context.Context, token image.Secret) (remote.Image, error) {
+func (w *fakeWeb) openRemote(ctx context.Context, token secret.Text) (remote.Image, error) {
 	if token == "" {
 		return remote.Image{}, image.Errorf(image.Unauthenticated, "no token")
 	}
@@ -298,7 +299,7 @@ func (w *fakeWeb) openRemote(ctx context.Context, token image.Secret) (remote.Im
 // regions implements RemoteSource.
 type regions struct{ *fakeWeb }
 
-func (r regions) Open(ctx context.Context, token image.Secret, _, _, _ string) (remote.Image, error) {
+func (r regions) Open(ctx context.Context, token secret.Text, _, _, _ string) (remote.Image, error) {
 	return r.openRemote(ctx, token)
 }
 

@@ -19,6 +19,7 @@ import (
 	"glimpse/proxy/images/origin/origintest"
 	"glimpse/registry"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -107,7 +108,7 @@ type tenantStore struct {
 	shared *sync.Map // by URL
 }
 
-func (s tenantStore) CreateAsUser(ctx context.Context, _ backends.Secret, key string, size int64) (backends.Writer, error) {
+func (s tenantStore) CreateAsUser(ctx context.Context, _ secret.Text, key string, size int64) (backends.Writer, error) {
 	return s.Create(ctx, key, size)
 }
 

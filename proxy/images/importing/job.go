@@ -14,6 +14,7 @@ import (
 	"glimpse/backends"
 	"glimpse/registry"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -27,9 +28,9 @@ const (
 // job is a task that this node runs.
 type job struct {
 	registry.TaskRun
-	token  image.Secret // of the user; "" if another node has started the task
-	uri    string       // of WebDownload, with its credentials
-	held   bool         // the job has a place in Service.held
+	token  secret.Text // of the user; "" if another node has started the task
+	uri    string      // of WebDownload, with its credentials
+	held   bool        // the job has a place in Service.held
 	began  time.Time
 	copied atomic.Int64 // bytes
 	waits  atomic.Bool  // for a slot

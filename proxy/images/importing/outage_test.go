@@ -10,6 +10,7 @@ import (
 	"glimpse/backends"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -49,7 +50,7 @@ func (r flakyRegistry) BeginCopy(ctx context.Context, id, store, node string) (r
 	return r.Registry.BeginCopy(ctx, id, store, node)
 }
 
-func (r flakyRegistry) SaveLocator(ctx context.Context, token string, at image.Secret) error {
+func (r flakyRegistry) SaveLocator(ctx context.Context, token string, at secret.Text) error {
 	if err := r.fail(); err != nil {
 		return err
 	}

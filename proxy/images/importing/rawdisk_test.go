@@ -40,7 +40,7 @@ func TestImportStoresRawDisks(t *testing.T) {
 		}
 		m = s.get(m.ID)
 		checkImported(t, m, image.Active, "main", "second")
-		if *m.DiskFormat != "raw" || *m.Size != int64(len(data)/512*512) || m.Properties[registry.UploadedHashProperty] == "" {
+		if *m.DiskFormat != "raw" || *m.Size != int64(len(data)/512*512) || m.Properties[image.UploadedHashProperty] == "" {
 			t.Errorf("%s: %+v", name, m)
 		}
 	}

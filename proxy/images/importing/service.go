@@ -18,6 +18,7 @@ import (
 	"glimpse/proxy/reports/history"
 	"glimpse/registry"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/delegate"
 	"glimpse/registry/image"
 	"glimpse/registry/periodic"
@@ -44,7 +45,7 @@ type Fetcher interface {
 
 // RemoteSource downloads images of other regions. *remote.Source implements it.
 type RemoteSource interface {
-	Open(ctx context.Context, token image.Secret, region, iface, id string) (remote.Image, error)
+	Open(ctx context.Context, token secret.Text, region, iface, id string) (remote.Image, error)
 }
 
 // Plugins change data and records before the data is stored. *plugins.Pipeline implements it.

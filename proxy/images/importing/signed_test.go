@@ -14,6 +14,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -23,7 +24,7 @@ type signer struct {
 	tokens      []string
 }
 
-func (s *signer) Certificate(_ context.Context, _ uuid.UUID, token image.Secret) ([]byte, error) {
+func (s *signer) Certificate(_ context.Context, _ uuid.UUID, token secret.Text) ([]byte, error) {
 	s.tokens = append(s.tokens, token.Reveal())
 	return s.certificate, nil
 }

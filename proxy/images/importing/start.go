@@ -12,6 +12,7 @@ import (
 	"glimpse/proxy/images/importing/plugins"
 	"glimpse/proxy/images/operations"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -403,5 +404,5 @@ type Caller struct {
 	UserID, ProjectID string
 	Roles             []string
 	RequestID         string
-	Token             image.Secret // never stored
+	Token             secret.Text // never stored
 }

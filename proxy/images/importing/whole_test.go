@@ -9,13 +9,14 @@ import (
 
 	"glimpse/proxy/images/importing/remote"
 	"glimpse/proxy/images/origin/origintest"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
 // qcow2Regions is another region whose images have the format qcow2.
 type qcow2Regions struct{ regions }
 
-func (r qcow2Regions) Open(ctx context.Context, token image.Secret, _, _, _ string) (remote.Image, error) {
+func (r qcow2Regions) Open(ctx context.Context, token secret.Text, _, _, _ string) (remote.Image, error) {
 	m, err := r.openRemote(ctx, token)
 	m.DiskFormat = "qcow2"
 	return m, err

@@ -13,6 +13,7 @@ import (
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/periodic"
 )
@@ -187,7 +188,7 @@ func (s *Deleter) sweepOne(
 // own URLs may have changed, so only their keys count.
 func (s *Deleter) wanted(ctx context.Context, st *origin.Store, id, token string, at backends.Locator) (bool, error) {
 	hasTwin := func() (bool, error) { // a manifest in another container can use these segments
-		twins, err := s.registry.Twins(ctx, image.LocationIn(st.ID, image.Secret(at.Reveal())))
+		twins, err := s.registry.Twins(ctx, image.LocationIn(st.ID, secret.Text(at.Reveal())))
 		return len(twins) > 0, err
 	}
 	if token == "" { // any upload of the image may use Glance's name
@@ -225,7 +226,7 @@ func parseOwnUpload(st *origin.Store, at backends.Locator) (imageID, token strin
 	if _, isPublisher := backends.As[backends.Publisher](st.Backend); ok || !isPublisher {
 		return imageID, token, ok
 	}
-	return backends.ParseImageKey(origin.ObjectKey(image.Secret(at.Reveal())))
+	return backends.ParseImageKey(origin.ObjectKey(secret.Text(at.Reveal())))
 }
 
 // tokenKey returns the image id and the token in a locator. It does not parse the locator as

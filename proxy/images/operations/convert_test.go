@@ -10,7 +10,6 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/proxy/images/origin"
 	"glimpse/proxy/images/origin/origintest"
-	"glimpse/registry"
 	"glimpse/registry/image"
 )
 
@@ -38,7 +37,7 @@ func TestConvertReplacesDataInAllStores(t *testing.T) {
 	bytesDone := 0
 	got, err := b.Copier.Convert(t.Context(), m, func(n int) { bytesDone += n })
 	testkit.Must(t, err)
-	if *got.DiskFormat != "raw" || *got.Size != int64(len(disk)) || *got.Checksum != md5Of(disk) || got.Properties[registry.UploadedHashProperty] != "sha512:"+*m.HashValue {
+	if *got.DiskFormat != "raw" || *got.Size != int64(len(disk)) || *got.Checksum != md5Of(disk) || got.Properties[image.UploadedHashProperty] != "sha512:"+*m.HashValue {
 		t.Errorf("got %+v", got)
 	}
 	if len(got.Locations) != 2 || bytesDone != 2*len(disk) {
@@ -173,7 +172,7 @@ func TestConvertedImageKeepsTheHashOfItsRecord(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, err := b.Copier.Convert(t.Context(), m, nil)
-	if err != nil || got.Properties[registry.UploadedHashProperty] != "sha256:"+*m.HashValue {
+	if err != nil || got.Properties[image.UploadedHashProperty] != "sha256:"+*m.HashValue {
 		t.Errorf("%v, %v", got.Properties, err)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/base/meter"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -247,7 +248,7 @@ func (s *Copier) recordCopy(ctx context.Context, a *attempt, at backends.Locator
 	c := CopyResult{
 		Token: a.up.Token, Holder: a.holder(), Store: a.st.ID, Status: m.Status, DiskFormat: m.DiskFormat,
 		MaxLocations: s.limits.Locations,
-		Location:     image.Location{URL: image.Secret(at.Reveal()), Metadata: s.stores.Metadata(a.st, at, nil), Status: string(image.Active)},
+		Location:     image.Location{URL: secret.Text(at.Reveal()), Metadata: s.stores.Metadata(a.st, at, nil), Status: string(image.Active)},
 	}
 	tries := 0
 	return a.completeRecord(ctx, func() (image.Image, error) {
@@ -332,7 +333,7 @@ func (s *Copier) storeAgain(
 	var at backends.Locator
 	err = a.writeLeased(ctx, func(ctx context.Context) (err error) { at, v.Validator, err = s.writeWith(ctx, a, t, fill); return err })
 	if err == nil {
-		v.URL, v.Metadata = image.Secret(at.Reveal()), s.stores.Metadata(a.st, at, l.Metadata)
+		v.URL, v.Metadata = secret.Text(at.Reveal()), s.stores.Metadata(a.st, at, l.Metadata)
 		err = a.recordReplacement(ctx, l, r.removesOld, v)
 	}
 	if err != nil {
@@ -355,7 +356,7 @@ func (s *Copier) writeWith(
 		return at, "", origin.Unavailable(err)
 	}
 	written := t.Resolved
-	written.Locator, written.Object.Validator = origin.Locator(a.u.Image.ID, image.Location{URL: image.Secret(at.Reveal())}), info.Validator
+	written.Locator, written.Object.Validator = origin.Locator(a.u.Image.ID, image.Location{URL: secret.Text(at.Reveal())}), info.Validator
 	p := s.newProof(a.u.Image, written)
 	if _, err := s.reader.ReadAll(ctx, written, p); err != nil {
 		return at, "", err

@@ -13,6 +13,7 @@ import (
 	"glimpse/proxy/images/origin"
 	"glimpse/proxy/images/twins"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -227,7 +228,7 @@ func (s *Deleter) acceptRefusal(ctx context.Context, st *origin.Store, imageID s
 // hasOtherLogin reports whether an object lies outside the places of a store, with the login of somebody else. Users
 // can give such an object the id of their image as its name.
 func hasOtherLogin(ctx context.Context, st *origin.Store, at backends.Locator) bool {
-	url := image.Secret(at.Reveal())
+	url := secret.Text(at.Reveal())
 	namer, ok := backends.As[backends.PlaceNamer](st.Backend)
 	if !ok || image.IsWithoutSecret(url) || st.Contains(url) {
 		return false
@@ -254,7 +255,7 @@ func (s *Deleter) remove(ctx context.Context, st *origin.Store, at backends.Loca
 }
 
 // DeleteLocator implements registry.Deleter.
-func (s *Deleter) DeleteLocator(ctx context.Context, store string, at image.Secret) error {
+func (s *Deleter) DeleteLocator(ctx context.Context, store string, at secret.Text) error {
 	st, own, err := s.abort(ctx, store, at)
 	if err == nil {
 		err = classifyDeleteError(ctx, s.remove(ctx, st, own))
@@ -267,7 +268,7 @@ func (s *Deleter) DeleteLocator(ctx context.Context, store string, at image.Secr
 }
 
 // AbortLocator implements registry.Deleter.
-func (s *Deleter) AbortLocator(ctx context.Context, store string, at image.Secret) (complete bool, err error) {
+func (s *Deleter) AbortLocator(ctx context.Context, store string, at secret.Text) (complete bool, err error) {
 	st, own, err := s.abort(ctx, store, at)
 	if err != nil {
 		return false, err
@@ -280,7 +281,7 @@ func (s *Deleter) AbortLocator(ctx context.Context, store string, at image.Secre
 }
 
 // abort removes unfinished uploads to a location, so that no writer can complete them afterwards.
-func (s *Deleter) abort(ctx context.Context, store string, at image.Secret) (*origin.Store, backends.Locator, error) {
+func (s *Deleter) abort(ctx context.Context, store string, at secret.Text) (*origin.Store, backends.Locator, error) {
 	own := backends.NewLocator(at.Reveal()).AsOwn() // uploads record only own objects
 	st, err := s.writableStore(store, at)
 	if err != nil {
@@ -298,7 +299,7 @@ func (s *Deleter) abort(ctx context.Context, store string, at image.Secret) (*or
 
 // skipsAbort spares folders and pools an Abort, which lists all their objects. An object that had a location was
 // committed, so it has no writer. Other stores list only a prefix, and can find the segments of a deleted object there.
-func (s *Deleter) skipsAbort(ctx context.Context, st *origin.Store, at image.Secret) bool {
+func (s *Deleter) skipsAbort(ctx context.Context, st *origin.Store, at secret.Text) bool {
 	id, _, ok := backends.ParseImageKey(origin.ObjectKey(at))
 	if !ok || !st.Traits.Folder && !st.Traits.Clones {
 		return false
@@ -308,7 +309,7 @@ func (s *Deleter) skipsAbort(ctx context.Context, st *origin.Store, at image.Sec
 }
 
 // writableStore returns the store of an upload's object.
-func (s *Deleter) writableStore(store string, at image.Secret) (*origin.Store, error) {
+func (s *Deleter) writableStore(store string, at secret.Text) (*origin.Store, error) {
 	st := s.stores.Of(image.LocationIn(store, at)) // the record can name the wrong store; see Of
 	if st == nil || st.ReadOnly {
 		return nil, fmt.Errorf("there is no writable store %q", store)

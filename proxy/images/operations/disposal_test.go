@@ -11,6 +11,7 @@ import (
 	"glimpse/backends/file"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
 )
@@ -28,7 +29,7 @@ func TestObjectOfRunningGlanceStays(t *testing.T) {
 	up, err := db.BeginUpload(t.Context(), m.ID, "main", "n9")
 	testkit.Must(t, err)
 	name := filepath.Join(folder, m.ID)
-	testkit.Must(t, db.SaveLocator(t.Context(), up.Token, image.Secret("file://"+name)))
+	testkit.Must(t, db.SaveLocator(t.Context(), up.Token, secret.Text("file://"+name)))
 	testkit.Must(t, db.AbortUpload(t.Context(), up.Token, false))
 	db.Exec("UPDATE images SET status = 'saving'")
 	testkit.Must(t, os.WriteFile(name, []byte("pre"), 0o600))

@@ -9,6 +9,7 @@ import (
 	"glimpse/backends/mem"
 	"glimpse/bench/testkit"
 	"glimpse/proxy/images/origin"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -58,7 +59,7 @@ func TestSnapshotGoesToNoOtherCluster(t *testing.T) {
 		}
 	})
 	for url, found := range map[string]bool{"east": true, "west": true, "other pool": false, "unknown": false} {
-		st := b.Locations.findCluster(t.Context(), NewLocation{URL: image.Secret(url), Direct: true}, "id")
+		st := b.Locations.findCluster(t.Context(), NewLocation{URL: secret.Text(url), Direct: true}, "id")
 		if (st != nil) != found || found && st.ID != url {
 			t.Errorf("%s: %+v", url, st)
 		}

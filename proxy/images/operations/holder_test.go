@@ -12,6 +12,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
 )
@@ -132,7 +133,7 @@ func TestOtherNodeEndsUploadOfFailedNode(t *testing.T) {
 	up, err := n1.reg.BeginUpload(t.Context(), m.ID, "main", "n1")
 	testkit.Must(t, err)
 	n1.store.Replace(m.ID, []byte("half"))
-	testkit.Must(t, n1.reg.SaveLocator(t.Context(), up.Token, image.Secret("mem://m/"+m.ID)))
+	testkit.Must(t, n1.reg.SaveLocator(t.Context(), up.Token, secret.Text("mem://m/"+m.ID)))
 	n1.reg.Registry.(*sqltest.Store).ExpireUploadLeases()
 	n2.reap()
 	if m, err := n1.reg.Get(t.Context(), m.ID); err != nil || m.Status != image.Queued || n1.store.Len() != 1 {

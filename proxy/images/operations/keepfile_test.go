@@ -18,6 +18,7 @@ import (
 	"glimpse/proxy/images/origin"
 	"glimpse/proxy/images/origin/origintest"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -200,7 +201,7 @@ type locatorCount struct {
 	n *atomic.Int32
 }
 
-func (r locatorCount) SaveLocator(ctx context.Context, token string, at image.Secret) error {
+func (r locatorCount) SaveLocator(ctx context.Context, token string, at secret.Text) error {
 	r.n.Add(1)
 	return r.Registry.SaveLocator(ctx, token, at)
 }

@@ -11,6 +11,7 @@ import (
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testkit"
 	"glimpse/proxy/images/origin"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -91,7 +92,7 @@ func TestRefusedLoginOfUserEndsDeletion(t *testing.T) {
 	for place, waits := range map[string]bool{
 		"user:key@host/mine": false, "store:key@host/mine": true, "earlier:key@host/images": true, "host/mine": true,
 	} {
-		err := b.Deleter.DeleteLocator(t.Context(), "main", image.Secret("s3://"+place+"/"+testkit.ID(t)))
+		err := b.Deleter.DeleteLocator(t.Context(), "main", secret.Text("s3://"+place+"/"+testkit.ID(t)))
 		if (err != nil) != waits {
 			t.Errorf("%s: %v", place, err)
 		}

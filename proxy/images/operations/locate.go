@@ -15,6 +15,7 @@ import (
 	"glimpse/proxy/images/hashing"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -57,7 +58,7 @@ func (s *Locations) Locate(url string, metadata map[string]string) (NewLocation,
 	if !ok {
 		return NewLocation{}, invalidLocation(nil)
 	}
-	at := image.Secret(scheme + url[len(scheme):])
+	at := secret.Text(scheme + url[len(scheme):])
 	st := s.stores.Of(image.LocationIn(metadata[image.StoreKey], at))
 	if st == nil || !slices.Contains(st.Schemes, scheme) {
 		st = s.stores.Of(image.Location{URL: at})
@@ -68,7 +69,7 @@ func (s *Locations) Locate(url string, metadata map[string]string) (NewLocation,
 	}
 	meta := s.stores.Metadata(st, backends.NewLocator(url), metadata)
 	_, direct := backends.As[backends.DirectStore](st.Backend)
-	return NewLocation{URL: image.Secret(url), Metadata: meta, Status: string(image.Active), Anonymous: st.Traits.Anonymous, Direct: direct}, nil
+	return NewLocation{URL: secret.Text(url), Metadata: meta, Status: string(image.Active), Anonymous: st.Traits.Anonymous, Direct: direct}, nil
 }
 
 // DetermineSize asks the store for the size of data that a caller wants to add to image m. For untrusted callers, it

@@ -10,6 +10,7 @@ import (
 	"glimpse/backends"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -137,7 +138,7 @@ func withKey(store string, l image.Location, key string) image.Location {
 	if before, after, ok := strings.CutLast(url, old); ok {
 		url = before + key + after
 	}
-	return image.LocationIn(store, image.Secret(url))
+	return image.LocationIn(store, secret.Text(url))
 }
 
 // nameCheck is a running CheckName.

@@ -10,6 +10,7 @@ import (
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
 	"glimpse/registry/base/meter"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -59,7 +60,7 @@ func (a *attempt) askForName(
 	ctx, cancel := context.WithTimeout(parent, max(cleanupTime, a.patience))
 	defer cancel()
 	err := registry.OutlastOutage(ctx, func() error {
-		return call(ctx, a.up.Token, registry.PublicName{URL: image.Secret(name.At.Reveal()), Identity: name.Identity})
+		return call(ctx, a.up.Token, registry.PublicName{URL: secret.Text(name.At.Reveal()), Identity: name.Identity})
 	})
 	if errors.Is(err, registry.ErrNameInUse) {
 		return backends.ErrExists

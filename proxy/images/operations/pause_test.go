@@ -10,12 +10,13 @@ import (
 	"glimpse/backends"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
 )
 
 // located returns an image with a location that a user has added.
-func (b *bench) located(url image.Secret) image.Image {
+func (b *bench) located(url secret.Text) image.Image {
 	b.t.Helper()
 	m := b.queued(nil)
 	m, err := b.reg.Update(b.t.Context(), m.ID, func(m *image.Image) error {
@@ -75,7 +76,7 @@ func TestDeadUploadEndsAndIsRepeatedBeforeTheClaim(t *testing.T) {
 	dead, err := db.BeginUpload(ctx, m.ID, "main", "n1")
 	testkit.Must(t, err)
 	key := m.ID + "-" + dead.Token
-	testkit.Must(t, db.SaveLocator(ctx, dead.Token, image.Secret("mem://m/"+key)))
+	testkit.Must(t, db.SaveLocator(ctx, dead.Token, secret.Text("mem://m/"+key)))
 	b.store.Replace(key, []byte("of the original"))
 	db.ExpireUploadLeases()
 	reaper := registry.Reaper{Uploads: db, Deleter: b.Deleter, Log: slog.New(slog.DiscardHandler)}
@@ -121,7 +122,7 @@ func TestHalfLoadedDatabaseDeletesNothing(t *testing.T) {
 	expired, err := db.BeginUpload(ctx, b.queued(nil).ID, "main", "n1")
 	testkit.Must(t, err)
 	key := expired.ImageID + "-" + expired.Token
-	testkit.Must(t, db.SaveLocator(ctx, expired.Token, image.Secret("mem://m/"+key)))
+	testkit.Must(t, db.SaveLocator(ctx, expired.Token, secret.Text("mem://m/"+key)))
 	b.store.Replace(key, []byte("complete"))
 	b.store.Replace("orphan", []byte("orphan"))
 	testkit.Must(t, db.AddOrphan(ctx, expired.ImageID, "main", "n1", "mem://m/orphan"))

@@ -20,6 +20,7 @@ import (
 	"glimpse/proxy/formats/rawdisk"
 	"glimpse/proxy/images/origin/origintest"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -65,7 +66,7 @@ func TestStoreKeepsRawDiskOfQcow2Image(t *testing.T) {
 				*m.Checksum != hex.EncodeToString(sum[:]) || *m.HashValue != hex.EncodeToString(full[:]) {
 				t.Errorf("got %+v", m)
 			}
-			if got := m.Properties[registry.UploadedHashProperty]; got != "sha512:"+hex.EncodeToString(uploaded[:]) {
+			if got := m.Properties[image.UploadedHashProperty]; got != "sha512:"+hex.EncodeToString(uploaded[:]) {
 				t.Errorf("hash of the uploaded file: %s", got)
 			}
 			if got, err := b.read(m); err != nil || !bytes.Equal(got, disk) {
@@ -177,7 +178,7 @@ func (r outage) BeginConversion(ctx context.Context, original registry.Upload) (
 	return up, err
 }
 
-func (r outage) SaveLocator(ctx context.Context, token string, at image.Secret) error {
+func (r outage) SaveLocator(ctx context.Context, token string, at secret.Text) error {
 	if *r.saves++; *r.saves == 2 { // the first one is that of the file
 		return errOutage
 	}

@@ -6,13 +6,14 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
 // cutAfterUpdate is the registry of a node that dies or loses its link after it has changed a record.
 type cutAfterUpdate struct{ registry.Registry }
 
-func (cutAfterUpdate) ReleaseObject(context.Context, string, string, string, image.Secret) (registry.Upload, error) {
+func (cutAfterUpdate) ReleaseObject(context.Context, string, string, string, secret.Text) (registry.Upload, error) {
 	return registry.Upload{}, image.Errorf(image.Unavailable, "away")
 }
 

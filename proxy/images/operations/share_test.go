@@ -11,6 +11,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/mem"
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -22,7 +23,7 @@ type accounts struct {
 	err    error
 }
 
-func (a *accounts) CreateAsUser(ctx context.Context, token backends.Secret, key string, size int64) (backends.Writer, error) {
+func (a *accounts) CreateAsUser(ctx context.Context, token secret.Text, key string, size int64) (backends.Writer, error) {
 	a.tokens = append(a.tokens, token.Reveal())
 	return a.Store.Create(ctx, key, size)
 }
@@ -38,7 +39,7 @@ func TestUploadUsesAccountOfUser(t *testing.T) {
 	b := newBench(t, func(c *settings) {
 		c.Stores[0].Backend = backends.Observe(backends.Limit(backends.Retry(backends.WithBreaker(a, backends.BreakerConfig{}), backends.Retries{Max: 1}), backends.Limits{Streams: 1}), backends.Observer{})
 	})
-	up := func(token image.Secret, v image.Visibility) image.Image {
+	up := func(token secret.Text, v image.Visibility) image.Image {
 		t.Helper()
 		m := b.queued(func(m *image.Image) { m.Visibility = v })
 		if v == image.Shared {

@@ -16,6 +16,7 @@ import (
 	"uuid"
 
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -37,7 +38,7 @@ func newSigner(t *testing.T) *signer {
 	return &signer{key: key, id: uuid.New(), certificate: der}
 }
 
-func (s *signer) Certificate(_ context.Context, id uuid.UUID, token image.Secret) ([]byte, error) {
+func (s *signer) Certificate(_ context.Context, id uuid.UUID, token secret.Text) ([]byte, error) {
 	s.tokens = append(s.tokens, token.Reveal())
 	if id != s.id {
 		return nil, errors.New("it was not found")

@@ -14,6 +14,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -76,14 +77,14 @@ func TestSweepRemovesOnlyAbandonedObjects(t *testing.T) {
 			return up.ImageID + "-" + up.Token
 		}, stays: true},
 		"a location of another image": {key: func() string {
-			b.foreign(nil, func(m *image.Image) { m.Locations[0].URL = image.Secret("mem://m/" + named) })
+			b.foreign(nil, func(m *image.Image) { m.Locations[0].URL = secret.Text("mem://m/" + named) })
 			return named
 		}, stays: true},
 		"a location of its image with other credentials": {key: func() string {
 			key := ""
 			b.foreign(nil, func(m *image.Image) {
 				key = lostKey(m.ID)
-				m.Locations[0].URL = image.Secret("mem://user:old@m/" + key)
+				m.Locations[0].URL = secret.Text("mem://user:old@m/" + key)
 			})
 			return key
 		}, stays: true},
@@ -91,7 +92,7 @@ func TestSweepRemovesOnlyAbandonedObjects(t *testing.T) {
 			key := ""
 			b.foreign(nil, func(m *image.Image) {
 				key = lostKey(m.ID)
-				m.Locations[0].URL = image.Secret("http://127.0.0.1:1/m/" + key)
+				m.Locations[0].URL = secret.Text("http://127.0.0.1:1/m/" + key)
 			})
 			return key
 		}, stays: true},
@@ -229,7 +230,7 @@ func TestDeletionOfLocationListsNoStore(t *testing.T) {
 		t.Errorf("%d listings, %d objects: %v", s.calls, b.store.Len(), err)
 	}
 	b.halfDone(lostKey(m.ID))
-	err = b.Deleter.DeleteLocator(t.Context(), "main", image.Secret("mem://m/"+lostKey(m.ID)))
+	err = b.Deleter.DeleteLocator(t.Context(), "main", secret.Text("mem://m/"+lostKey(m.ID)))
 	if err != nil || b.pending() != 0 {
 		t.Errorf("the unfinished object stays: %v", err)
 	}

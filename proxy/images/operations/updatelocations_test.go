@@ -10,6 +10,7 @@ import (
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testkit"
 	"glimpse/proxy/images/hashing"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -20,7 +21,7 @@ func (b *bench) importing(data []byte, claim string) image.Image {
 	b.store.Replace(m.ID, data)
 	m, err := b.Locations.UpdateLocations(b.t.Context(), m.ID, nil, true, func(m *image.Image) error {
 		m.Size = new(int64(len(data)))
-		m.Locations = []image.Location{{URL: image.Secret("mem://m/" + m.ID), Metadata: map[string]string{"store": "main"}, Status: "active"}}
+		m.Locations = []image.Location{{URL: secret.Text("mem://m/" + m.ID), Metadata: map[string]string{"store": "main"}, Status: "active"}}
 		if claim == "" {
 			return m.SetStatus(image.Active)
 		}

@@ -19,6 +19,7 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/base/meter"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/base/vfs/gate"
 	"glimpse/registry/image"
 
@@ -65,11 +66,11 @@ type Uploader struct {
 // Upload is a request to store the data of an image. The caller has checked the permission.
 type Upload struct {
 	Image     image.Image
-	Body      io.Reader    // ends with io.EOF; an image.Error from it is returned unchanged
-	Announced int64        // size in bytes; -1: unknown
-	Store     string       // "": the default store
-	Stores    []string     // further stores that get copies later
-	Token     image.Secret // token of the uploading user, for stores that write to the accounts of their users; may be ""
+	Body      io.Reader   // ends with io.EOF; an image.Error from it is returned unchanged
+	Announced int64       // size in bytes; -1: unknown
+	Store     string      // "": the default store
+	Stores    []string    // further stores that get copies later
+	Token     secret.Text // token of the uploading user, for stores that write to the accounts of their users; may be ""
 	Request   registry.UploadRequest
 	// Expected is the hash that Body must have; "": any. Upload and Stage take it from the image.
 	Expected image.FileHash
@@ -360,14 +361,14 @@ func (a *attempt) create(ctx context.Context) (err error) {
 		}
 	}
 	a.meter = meter.Of(ctx)
-	token, wait := backends.Secret(a.u.Token.Reveal()), a.meter.Begin(meter.Store)
+	token, wait := secret.Text(a.u.Token.Reveal()), a.meter.Begin(meter.Store)
 	a.out, err = backends.CreateAsUser(ctx, a.st.Backend, token, a.up.ImageID+"-"+a.up.Token, a.u.Announced)
 	wait.End()
 	if err != nil {
 		return a.writeError(err)
 	}
 	if err := outlast(func() error {
-		return a.s.registry.SaveLocator(ctx, a.up.Token, image.Secret(a.out.Locator().Reveal()))
+		return a.s.registry.SaveLocator(ctx, a.up.Token, secret.Text(a.out.Locator().Reveal()))
 	}); err != nil {
 		return err
 	}
@@ -396,7 +397,7 @@ func (a *attempt) activation(o stored) registry.Activation {
 	c := o.content()
 	return registry.Activation{
 		Size: o.size, VirtualSize: o.virtual, Checksum: o.md5, HashAlgo: c.Algo, HashValue: c.Hash, HashLater: o.late,
-		URL: image.Secret(o.at.Reveal()), Metadata: a.s.stores.Metadata(a.st, o.at, nil), Validator: o.info.Validator, Key: c.Key,
+		URL: secret.Text(o.at.Reveal()), Metadata: a.s.stores.Metadata(a.st, o.at, nil), Validator: o.info.Validator, Key: c.Key,
 		Segments: o.manifest, Node: a.holder(), Converted: a.converted,
 	}
 }

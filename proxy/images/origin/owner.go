@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"glimpse/backends"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -20,7 +21,7 @@ const (
 	currentPlace
 )
 
-func (st *Store) match(url image.Secret) match {
+func (st *Store) match(url secret.Text) match {
 	switch {
 	case st.Owns == nil || !st.Owns(backends.NewLocator(url.Reveal())):
 		return noMatch
@@ -38,16 +39,16 @@ func (st *Store) match(url image.Secret) match {
 }
 
 // IsFormer reports whether a URL is in a former place of the store.
-func (st *Store) IsFormer(url image.Secret) bool {
+func (st *Store) IsFormer(url secret.Text) bool {
 	return st.Former != nil && st.Former(backends.NewLocator(url.Reveal()))
 }
 
 // Contains reports whether a URL certainly names a place of the store.
-func (st *Store) Contains(url image.Secret) bool { return st.match(url) >= formerPlace }
+func (st *Store) Contains(url secret.Text) bool { return st.match(url) >= formerPlace }
 
 // findOwner returns the first store that fits best. isAmbiguous says that a store of another zone fits as well: sites
 // often use the same paths and names.
-func (s *Stores) findOwner(url image.Secret) (owner *Store, best match, isAmbiguous bool) {
+func (s *Stores) findOwner(url secret.Text) (owner *Store, best match, isAmbiguous bool) {
 	for _, st := range *s.known.Load() {
 		if m := st.match(url); m > best {
 			owner, best, isAmbiguous = st, m, false
@@ -59,7 +60,7 @@ func (s *Stores) findOwner(url image.Secret) (owner *Store, best match, isAmbigu
 }
 
 // Owner returns the store whose folder, bucket, container or pool contains the object at a URL, or nil.
-func (s *Stores) Owner(url image.Secret) *Store {
+func (s *Stores) Owner(url secret.Text) *Store {
 	owner, _, _ := s.findOwner(url)
 	return owner
 }
@@ -91,7 +92,7 @@ func (s *Stores) Of(l image.Location) *Store {
 	return nil
 }
 
-func (s *Stores) byScheme(url image.Secret) *Store {
+func (s *Stores) byScheme(url secret.Text) *Store {
 	scheme, _, _ := strings.Cut(url.Reveal(), ":")
 	if d := s.ByID(s.defaultID); d != nil && slices.Contains(d.Schemes, scheme) {
 		return d

@@ -7,6 +7,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -43,7 +44,7 @@ func TestLocationFindsItsStoreAfterChanges(t *testing.T) {
 		{"gone", "rbd://3/ssd/x/snap", ""},
 		{"", "rbd://3/ssd/x/snap", "ssd"},
 	} {
-		if got := s.Of(image.LocationIn(c[0], image.Secret(c[1]))); got != s.ByID(c[2]) {
+		if got := s.Of(image.LocationIn(c[0], secret.Text(c[1]))); got != s.ByID(c[2]) {
 			t.Errorf("%q: %+v", c, got)
 		}
 	}

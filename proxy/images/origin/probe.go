@@ -16,6 +16,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/registry/base/dial"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -211,7 +212,7 @@ func checkMute(ctx context.Context, a *access, f *fault, failed sample, limit ti
 
 // absentNeighbour returns a location beside at with a new name. No cache knows the answer for it.
 func absentNeighbour(at backends.Locator) backends.Locator {
-	url, name := at.Reveal(), image.ParseObject(image.Secret(at.Reveal())).Key
+	url, name := at.Reveal(), image.ParseObject(secret.Text(at.Reveal())).Key
 	key, _ := backends.NewTestKey()
 	if before, after, ok := strings.CutLast(url, name); ok {
 		return backends.NewLocator(before + key + after).AsOwn()

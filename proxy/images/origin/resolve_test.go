@@ -17,6 +17,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/images/origin/origintest"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -271,7 +272,7 @@ func TestStoreOwnsOnlyObjectsNamedAfterImage(t *testing.T) {
 		"s3://host/bucket/":                                  false,
 		"":                                                   false,
 	} {
-		if got := IsWrittenFor(id, image.Location{URL: image.Secret(url)}); got != own {
+		if got := IsWrittenFor(id, image.Location{URL: secret.Text(url)}); got != own {
 			t.Errorf("%s: %t", url, got)
 		}
 	}
@@ -283,7 +284,7 @@ func TestStoreOwnsOnlyObjectsNamedAfterImage(t *testing.T) {
 		"s3://host/bucket/" + other: true, "swift+config://ref1/images/" + other: true,
 		"s3://K:S/x@host/bucket/" + other: false, "swift+https://host/v1/images/" + other: false,
 	} {
-		if got := Locator(id, image.Location{URL: image.Secret(url)}).IsOwn(); got != current {
+		if got := Locator(id, image.Location{URL: secret.Text(url)}).IsOwn(); got != current {
 			t.Errorf("%s is opened with the current credentials: %t", url, got)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -198,7 +199,7 @@ func IsWrittenFor(imageID string, l image.Location) bool {
 }
 
 // ObjectKey returns the key of the object at a URL.
-func ObjectKey(url image.Secret) string {
+func ObjectKey(url secret.Text) string {
 	return backends.KeyOfObject(image.ParseObject(url).Key)
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"glimpse/backends/file"
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -14,7 +15,7 @@ func TestPathSelectsStore(t *testing.T) {
 		{ID: "one", Schemes: []string{"file"}, Owns: file.Owns("/srv/fs")}, {ID: "two", Schemes: []string{"file"}, Owns: file.Owns("/srv/fs2", "/srv/fs/below")},
 	}, "one", false)
 	testkit.Must(t, err)
-	for url, want := range map[image.Secret]string{
+	for url, want := range map[secret.Text]string{
 		"file:///srv/fs/x": "one", "file:///srv/fs2/x": "two", "filesystem:///srv/fs2/x": "two", "file://localhost/srv//fs/../fs2/x": "two",
 		"file:///srv/fs/below/x": "two", "file:///elsewhere/x": "",
 	} {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/backends/driver"
 	"glimpse/backends/open"
 	"glimpse/bench/testkit"
 	"glimpse/cachestore"
@@ -54,11 +55,11 @@ var documentedFaults = map[string][]deadServerViews{
 
 // deadDriver is the driver of one node for a deadServer.
 type deadDriver struct {
-	open.Driver
+	driver.Driver
 	store *deadStore
 }
 
-func (d deadDriver) Open(context.Context, string, open.CommonConfig) (backends.Store, error) {
+func (d deadDriver) Open(context.Context, string, driver.CommonConfig) (backends.Store, error) {
 	return d.store, nil
 }
 

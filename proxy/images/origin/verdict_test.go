@@ -13,6 +13,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/proxy/images/origin/origintest"
 	"glimpse/registry/base/dial"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -262,7 +263,7 @@ func TestProjectAnswersForItsOwnServers(t *testing.T) {
 		{&Store{}, private, "file:///images/a", false},
 		{nil, private, "http://host/a", false},
 	} {
-		if got := c.store.IsUsers(c.image, image.Location{URL: image.Secret(c.url)}); got != c.want {
+		if got := c.store.IsUsers(c.image, image.Location{URL: secret.Text(c.url)}); got != c.want {
 			t.Errorf("%s of the %q image of %q: %t", c.url, c.image.Visibility, c.image.OwnerID(), got)
 		}
 	}

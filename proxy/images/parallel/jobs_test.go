@@ -13,6 +13,7 @@ import (
 	"glimpse/backends"
 	"glimpse/bench/testkit"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -49,7 +50,7 @@ func TestJobsAreLimitedInNumberAndBytes(t *testing.T) {
 }
 
 func TestJobsWithCommonObjectNeverOverlap(t *testing.T) {
-	job := func(id string, url image.Secret) Job {
+	job := func(id string, url secret.Text) Job {
 		return NewJob(image.Image{ID: id, Size: new(int64(1)), Locations: []image.Location{{URL: url}}})
 	}
 	got := startTimes(t, job("a", "file:///old/a"), job("b", "file:///old/b"), job("c", "file:///link/a"),

@@ -11,7 +11,7 @@ import (
 	"uuid"
 
 	"glimpse/proxy/access/identity"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 )
 
 // keyManager answers as Keystone and Barbican do. It has one certificate, at /v1.
@@ -72,7 +72,7 @@ func TestBarbicanGetsTokenOfUser(t *testing.T) {
 	} {
 		var log bytes.Buffer
 		c.source.HTTP, c.source.Log = client, slog.New(slog.NewTextHandler(&log, nil))
-		b, err := c.source.Certificate(t.Context(), uuid.MustParse(c.id), image.Secret(c.token))
+		b, err := c.source.Certificate(t.Context(), uuid.MustParse(c.id), secret.Text(c.token))
 		got := string(b)
 		if err != nil {
 			got = err.Error()

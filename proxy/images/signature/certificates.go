@@ -15,7 +15,7 @@ import (
 	"uuid"
 
 	"glimpse/proxy/access/identity"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 
 	"github.com/gophercloud/gophercloud/v2"
 	"github.com/gophercloud/gophercloud/v2/openstack/keymanager/v1/secrets"
@@ -36,7 +36,7 @@ type Barbican struct {
 }
 
 // Certificate implements Certificates.
-func (b *Barbican) Certificate(ctx context.Context, id uuid.UUID, token image.Secret) ([]byte, error) {
+func (b *Barbican) Certificate(ctx context.Context, id uuid.UUID, token secret.Text) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, barbicanTimeout)
 	defer cancel()
 	payload, err := b.readSecret(ctx, id, token)
@@ -52,7 +52,7 @@ func (b *Barbican) Certificate(ctx context.Context, id uuid.UUID, token image.Se
 	return nil, errors.New("it can't be read from the key manager")
 }
 
-func (b *Barbican) readSecret(ctx context.Context, id uuid.UUID, token image.Secret) ([]byte, error) {
+func (b *Barbican) readSecret(ctx context.Context, id uuid.UUID, token secret.Text) ([]byte, error) {
 	client, err := b.client(ctx, token)
 	if err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func (b *Barbican) readSecret(ctx context.Context, id uuid.UUID, token image.Sec
 	}).Extract()
 }
 
-func (b *Barbican) client(ctx context.Context, token image.Secret) (*gophercloud.ServiceClient, error) {
+func (b *Barbican) client(ctx context.Context, token secret.Text) (*gophercloud.ServiceClient, error) {
 	provider := &gophercloud.ProviderClient{HTTPClient: *b.HTTP, TokenID: token.Reveal()}
 	endpoint, err := b.findEndpoint(ctx, provider)
 	return &gophercloud.ServiceClient{ProviderClient: provider, Endpoint: endpoint}, err
@@ -83,7 +83,7 @@ func (b *Barbican) findEndpoint(ctx context.Context, provider *gophercloud.Provi
 			return "", errors.New("signatures.barbican_endpoint is not set, and there is no Keystone to ask")
 		}
 		var err error
-		if root, err = b.Catalog.Endpoint(ctx, image.Secret(provider.TokenID), "key-manager", b.Interface, b.Region); err != nil {
+		if root, err = b.Catalog.Endpoint(ctx, secret.Text(provider.TokenID), "key-manager", b.Interface, b.Region); err != nil {
 			return "", err
 		}
 	}
@@ -102,7 +102,7 @@ func removeBody(err error) error {
 var errKeyInUse = errors.New("the key has consumers")
 
 // DeleteKey deletes a key that belonged to a deleted image. As in Glance, a key with consumers stays.
-func (b *Barbican) DeleteKey(ctx context.Context, id uuid.UUID, token image.Secret) error {
+func (b *Barbican) DeleteKey(ctx context.Context, id uuid.UUID, token secret.Text) error {
 	ctx, cancel := context.WithTimeout(ctx, barbicanTimeout)
 	defer cancel()
 	client, err := b.client(ctx, token)
@@ -130,7 +130,7 @@ const maxCertificate = 64 << 10
 type Folder string
 
 // Certificate implements Certificates.
-func (f Folder) Certificate(_ context.Context, id uuid.UUID, _ image.Secret) ([]byte, error) {
+func (f Folder) Certificate(_ context.Context, id uuid.UUID, _ secret.Text) ([]byte, error) {
 	root, err := os.OpenRoot(string(f))
 	if err != nil {
 		return nil, errors.New("the folder of certificates can't be opened")

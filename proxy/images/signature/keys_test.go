@@ -7,7 +7,7 @@ import (
 	"testing"
 	"uuid"
 
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 )
 
 func TestKeyWithConsumersStays(t *testing.T) {
@@ -31,7 +31,7 @@ func TestKeyWithConsumersStays(t *testing.T) {
 		if deleted != want || (err == nil) != (want == 1) {
 			t.Errorf("consumers %s: %d keys deleted, %v", consumers, deleted, err)
 		}
-		if b.DeleteKey(t.Context(), uuid.MustParse(certificateID), image.Secret("other")) == nil {
+		if b.DeleteKey(t.Context(), uuid.MustParse(certificateID), secret.Text("other")) == nil {
 			t.Error("another token")
 		}
 		s.Close()

@@ -20,7 +20,7 @@ import (
 	"uuid"
 
 	"glimpse/registry/base/pemfile"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 )
 
 // The properties of a signed image.
@@ -39,7 +39,7 @@ var hashMethods = map[string]crypto.Hash{
 type Certificates interface {
 	// Certificate returns a certificate in PEM or DER. The token belongs to the user that
 	// uploads the image. Errors hold neither the token nor an answer of another service.
-	Certificate(ctx context.Context, id uuid.UUID, token image.Secret) ([]byte, error)
+	Certificate(ctx context.Context, id uuid.UUID, token secret.Text) ([]byte, error)
 }
 
 // Verifier verifies the signature of the bytes that are written to it.
@@ -66,7 +66,7 @@ func IsSigned(properties map[string]string) bool {
 }
 
 // NewVerifier returns a verifier for a signed image. Its errors and those of Verify are texts for the user.
-func NewVerifier(ctx context.Context, properties map[string]string, from Certificates, token image.Secret) (*Verifier, error) {
+func NewVerifier(ctx context.Context, properties map[string]string, from Certificates, token secret.Text) (*Verifier, error) {
 	signature, err := decodeBase64(properties[propSignature])
 	if err != nil {
 		return nil, err

@@ -9,13 +9,13 @@ import (
 	"uuid"
 
 	"glimpse/bench/testenv"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 )
 
 // one is a source that has one certificate.
 type one []byte
 
-func (o one) Certificate(_ context.Context, id uuid.UUID, _ image.Secret) ([]byte, error) {
+func (o one) Certificate(_ context.Context, id uuid.UUID, _ secret.Text) ([]byte, error) {
 	if id.String() != certificateID {
 		return nil, errNotFound
 	}

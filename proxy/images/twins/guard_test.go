@@ -18,6 +18,7 @@ import (
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
 )
@@ -88,7 +89,7 @@ const randomName = " -0123456789abcdef0123456789abcdef"
 
 func (c *cloud) location(store string) image.Location {
 	store, token, _ := strings.Cut(store, " ")
-	l := image.LocationIn(store, image.Secret("s3://a:b@"+store+"/images/"+c.key+token))
+	l := image.LocationIn(store, secret.Text("s3://a:b@"+store+"/images/"+c.key+token))
 	l.Status = string(image.Active)
 	return l
 }

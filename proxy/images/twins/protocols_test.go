@@ -5,6 +5,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -27,7 +28,7 @@ func TestOneBucketWithTwoProtocolsHasOneObject(t *testing.T) {
 			t.Run(name+"/"+user[:1], func(t *testing.T) {
 				c := newCloud(t, imageID)
 				test.change(c)
-				swift := image.LocationIn("twin", image.Secret("swift://a:b@twin/"+test.container+"/"+imageID))
+				swift := image.LocationIn("twin", secret.Text("swift://a:b@twin/"+test.container+"/"+imageID))
 				swift.Status = string(image.Active)
 				if user != imageID { // another image uses the object of a deleted one
 					_, err := c.db.Update(t.Context(), imageID, func(m *image.Image) error { return m.SetStatus(image.Deleted) })
@@ -47,7 +48,7 @@ func TestOneBucketWithTwoProtocolsHasOneObject(t *testing.T) {
 
 func TestOnlyBucketsOfS3AndSwiftAreTwinsOfAnotherType(t *testing.T) {
 	swift := image.Location{URL: "swift+config://ref/images/key"}
-	for url, want := range map[image.Secret]bool{
+	for url, want := range map[secret.Text]bool{
 		"s3://host/images/key": true, "s3://host/tenant:images/key": true, "s3://host/images/other": false,
 		"s3://host/other/key": false, "rbd://fsid/images/key/snap": false, "file:///images/key": false,
 	} {

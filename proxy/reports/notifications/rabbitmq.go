@@ -15,6 +15,7 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/base/ask"
 	"glimpse/registry/base/dial"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -25,7 +26,7 @@ const connectTimeout = 10 * time.Second
 // RabbitMQConfig has the options of Glance and oslo.messaging.
 type RabbitMQConfig struct {
 	// as in Glance: rabbit://user:password@host:5672/vhost, also with several hosts. "": no RabbitMQ
-	TransportURL image.Secret `yaml:"transport_url"`
+	TransportURL secret.Text `yaml:"transport_url"`
 	// each topic has the queues TOPIC.info and TOPIC.error
 	Topics          []string `yaml:"topics" default:"[notifications]" rare:"true"`
 	ControlExchange string   `yaml:"control_exchange" default:"glance" rare:"true"` // the exchange that leads to these queues
@@ -328,7 +329,7 @@ type broker struct {
 // parseTransportURL parses the transport_url of oslo.messaging. It may name several servers:
 // rabbit://user:password@host1:5672,user:password@host2:5672/vhost. Only the characters @ , / ? and # of a password must
 // be escaped, for example as %40.
-func parseTransportURL(secret image.Secret, tls bool) (all []broker, vhost string, err error) {
+func parseTransportURL(secret secret.Text, tls bool) (all []broker, vhost string, err error) {
 	scheme, rest, ok := strings.Cut(secret.Reveal(), "://")
 	if !ok || scheme != "rabbit" && scheme != "kombu" {
 		return nil, "", errTransportURL
@@ -383,7 +384,7 @@ func parseBroker(server, port string) (broker, bool) {
 }
 
 // CheckTransportURL returns an error if the URL is invalid. The error contains no password.
-func CheckTransportURL(secret image.Secret) error {
+func CheckTransportURL(secret secret.Text) error {
 	_, _, err := parseTransportURL(secret, false)
 	return err
 }

@@ -15,7 +15,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 )
@@ -24,7 +24,7 @@ func TestErrorHasReasonOfBrokerThatBlocks(t *testing.T) {
 	server := testenv.RabbitMQ(t)
 	server.Control(t, "set_disk_free_limit", "1000000GB")
 	defer server.Control(t, "set_disk_free_limit", "50MB")
-	url := image.Secret("rabbit://" + server.Addr)
+	url := secret.Text("rabbit://" + server.Addr)
 	r, err := NewRabbitMQ(RabbitMQConfig{TransportURL: url, Topics: []string{"t"}, ControlExchange: "glance"})
 	testkit.Must(t, err)
 	defer r.Close()
@@ -40,7 +40,7 @@ func TestRefusedQueueStopsOnlyItsEvents(t *testing.T) {
 	server := testenv.RabbitMQ(t)
 	server.Control(t, "add_user", "limited", "password")
 	server.Control(t, "set_permissions", "limited", `^(limited|limited\.info)$`, ".*", ".*")
-	url := image.Secret("rabbit://limited:password@" + server.Addr)
+	url := secret.Text("rabbit://limited:password@" + server.Addr)
 	r, err := NewRabbitMQ(RabbitMQConfig{TransportURL: url, Topics: []string{"limited"}, ControlExchange: "limited"})
 	testkit.Must(t, err)
 	defer r.Close()
@@ -95,7 +95,7 @@ func refuseTransientQueues(t *testing.T, broker string) string {
 }
 
 func TestBrokerWithoutTransientQueuesGetsQuorumQueues(t *testing.T) {
-	url := image.Secret("rabbit://" + refuseTransientQueues(t, testenv.RabbitMQ(t).Addr))
+	url := secret.Text("rabbit://" + refuseTransientQueues(t, testenv.RabbitMQ(t).Addr))
 	r, err := NewRabbitMQ(RabbitMQConfig{TransportURL: url, Topics: []string{"new"}, ControlExchange: "new"})
 	testkit.Must(t, err)
 	defer r.Close()

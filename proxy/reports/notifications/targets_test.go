@@ -18,6 +18,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -51,7 +52,7 @@ func TestWebhookReceivesCloudEvents(t *testing.T) {
 		w.WriteHeader(answers[len(got)-1])
 	}))
 	defer server.Close()
-	w := &Webhook{URL: image.Secret(server.URL), Token: "secret", Source: "image.test", HTTP: &http.Client{}}
+	w := &Webhook{URL: secret.Text(server.URL), Token: "secret", Source: "image.test", HTTP: &http.Client{}}
 	defer w.Close()
 	events := newEvents(0, 4)
 	done, skipped, err := w.Deliver(t.Context(), events)
@@ -119,7 +120,7 @@ func hangingBroker(t *testing.T, secure *tls.Config, reached func()) (address st
 
 func TestDeliveryEndsWithItsContextIfTheBrokerHangs(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	r, err := NewRabbitMQ(RabbitMQConfig{TransportURL: image.Secret("rabbit://" + hangingBroker(t, nil, cancel)), Topics: []string{"n"}})
+	r, err := NewRabbitMQ(RabbitMQConfig{TransportURL: secret.Text("rabbit://" + hangingBroker(t, nil, cancel)), Topics: []string{"n"}})
 	testkit.Must(t, err)
 	ended := make(chan error, 1)
 	go func() {
@@ -144,7 +145,7 @@ func TestEachBrokerIsVerifiedUnderItsOwnName(t *testing.T) {
 	byName := ca.Issue("second", func(c *x509.Certificate) { c.IPAddresses, c.DNSNames = nil, []string{"localhost"} })
 	url := "rabbit://" + hangingBroker(t, ca.Issue("first").TLS(), reachFirst) + "," +
 		strings.Replace(hangingBroker(t, byName.TLS(), reachSecond), "127.0.0.1", "localhost", 1)
-	r, err := NewRabbitMQ(RabbitMQConfig{TransportURL: image.Secret(url), Topics: []string{"n"}, TLS: &tls.Config{RootCAs: trusted}})
+	r, err := NewRabbitMQ(RabbitMQConfig{TransportURL: secret.Text(url), Topics: []string{"n"}, TLS: &tls.Config{RootCAs: trusted}})
 	testkit.Must(t, err)
 	for i, ctx := range []context.Context{first, second} {
 		if _, _, err := r.Deliver(ctx, newEvents(0, 1)); ctx.Err() == nil {
@@ -164,7 +165,7 @@ func TestCheckNamesEachBrokerThatFails(t *testing.T) {
 
 func TestErrorsDoNotContainPasswords(t *testing.T) {
 	for _, url := range []string{"rabbit://u:hunter2@", "amqp://u:hunter2@h", "rabbit://u:hunter2@h:x/", "rabbit://u:hunter2@h?ssl=1", "hunter2"} {
-		if err := CheckTransportURL(image.Secret(url)); err == nil || strings.Contains(err.Error(), "hunter2") {
+		if err := CheckTransportURL(secret.Text(url)); err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: %v", url, err)
 		}
 	}
@@ -183,7 +184,7 @@ func TestTransportURLOfGlance(t *testing.T) {
 		"rabbit://u:a:b@c@[fd00::1]:9/v%2Fw":    "[{[fd00::1]:9 u a:b@c}] v/w",
 		"rabbit://fd00::1,,h:":                  "[{[fd00::1]:5671 guest guest} {h:5671 guest guest}] /",
 	} {
-		all, vhost, err := parseTransportURL(image.Secret(url), true)
+		all, vhost, err := parseTransportURL(secret.Text(url), true)
 		if got := fmt.Sprint(all, " ", vhost); err != nil || got != want {
 			t.Errorf("%s: got %s, %v", url, got, err)
 		}
@@ -196,7 +197,7 @@ func TestTransportURLOfGlance(t *testing.T) {
 func FuzzTransportURL(f *testing.F) {
 	f.Add("rabbit://a:p%40ss@h1:5000,b:q@[::1]/prod")
 	f.Fuzz(func(t *testing.T, url string) {
-		all, vhost, err := parseTransportURL(image.Secret(url), false)
+		all, vhost, err := parseTransportURL(secret.Text(url), false)
 		if err == nil && (len(all) == 0 || vhost == "") {
 			t.Errorf("%q has no server", url)
 		}

@@ -12,16 +12,16 @@ import (
 	"time"
 
 	"glimpse/registry"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 )
 
 const webhookTimeout = 10 * time.Second
 
 // Webhook sends events to an HTTP server as CloudEvents 1.0, one in each request.
 type Webhook struct {
-	URL    image.Secret
-	Token  image.Secret // sent as a bearer token; "": none
-	Source string       // identifies this service
+	URL    secret.Text
+	Token  secret.Text // sent as a bearer token; "": none
+	Source string      // identifies this service
 	HTTP   *http.Client
 }
 

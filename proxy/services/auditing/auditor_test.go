@@ -22,6 +22,7 @@ import (
 	"glimpse/proxy/images/origin/origintest"
 	"glimpse/registry"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
 )
@@ -301,7 +302,7 @@ func TestForeignDataIsOnlyMarked(t *testing.T) {
 				b.main.Replace(key, data)
 				var err error
 				m, err = b.reg.Update(t.Context(), m.ID, func(m *image.Image) error {
-					m.Locations[0].URL = image.Secret("mem://m/" + key)
+					m.Locations[0].URL = secret.Text("mem://m/" + key)
 					return nil
 				})
 				testkit.Must(t, err)

@@ -13,6 +13,7 @@ import (
 	"glimpse/backends"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 
 	"golang.org/x/sync/errgroup"
@@ -39,7 +40,7 @@ type Problem struct {
 	// IsWarning is true for a state that a healthy cloud can have for a long time.
 	IsWarning bool
 	// PossibleCopy is the URL of an unused object in the store Where, if no store confirms other data of the image.
-	PossibleCopy image.Secret
+	PossibleCopy secret.Text
 }
 
 // Registry contains the records of the images.
@@ -49,7 +50,7 @@ type Registry interface {
 	StuckImages(ctx context.Context, n int) ([]string, error)
 	ImageSizes(ctx context.Context, imageIDs []string) (map[string]int64, error)
 	NameUse(ctx context.Context, imageID string, at image.Location) (registry.NameUse, error)
-	AddOrphan(ctx context.Context, imageID, store, node string, at image.Secret) error
+	AddOrphan(ctx context.Context, imageID, store, node string, at secret.Text) error
 }
 
 // Checker compares the database with stores and caches.
@@ -226,7 +227,7 @@ func (r *run) matchObjects(ctx context.Context, st *origin.Store, objects []list
 	for _, o := range objects {
 		used := false
 		for _, l := range locations[o.key] {
-			if image.LocationIn(st.ID, image.Secret(o.at.Reveal())).MayShareObject(l.Location) {
+			if image.LocationIn(st.ID, secret.Text(o.at.Reveal())).MayShareObject(l.Location) {
 				used = true
 				if r.isIn(st, l.Location) {
 					r.present.add(l.ID)

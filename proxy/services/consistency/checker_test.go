@@ -17,6 +17,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 	"glimpse/registry/sqlstore/sqltest"
@@ -60,10 +61,10 @@ func (h *harness) upload(suffix string) (id string, at backends.Locator, complet
 	up, err := h.db.Uploads.BeginUpload(h.t.Context(), m.ID, "main", "n1")
 	testkit.Must(h.t, err)
 	at = backendtest.PutObject(h.t, h.store, m.ID+suffix, []byte("x"), 1)
-	testkit.Must(h.t, h.db.Uploads.SaveLocator(h.t.Context(), up.Token, image.Secret(at.Reveal())))
+	testkit.Must(h.t, h.db.Uploads.SaveLocator(h.t.Context(), up.Token, secret.Text(at.Reveal())))
 	return m.ID, at, func() {
 		h.t.Helper()
-		_, err := h.db.Uploads.CompleteUpload(h.t.Context(), up.Token, registry.Activation{Size: 1, HashAlgo: "sha512", HashValue: "h", URL: image.Secret(at.Reveal()), Metadata: map[string]string{"store": "main"}, Key: m.ID})
+		_, err := h.db.Uploads.CompleteUpload(h.t.Context(), up.Token, registry.Activation{Size: 1, HashAlgo: "sha512", HashValue: "h", URL: secret.Text(at.Reveal()), Metadata: map[string]string{"store": "main"}, Key: m.ID})
 		testkit.Must(h.t, err)
 	}
 }
@@ -115,7 +116,7 @@ func TestCheckReportsUnusedObjectsOfImages(t *testing.T) {
 	user, _, complete := h.upload("")
 	complete()
 	h.update(user, func(m *image.Image) {
-		m.Locations = append(m.Locations, image.Location{URL: image.Secret(at.Reveal()), Status: "active"})
+		m.Locations = append(m.Locations, image.Location{URL: secret.Text(at.Reveal()), Status: "active"})
 	})
 	h.update(id, deleted)
 	ups, err = h.db.Inventory.ObjectOwners(t.Context(), []string{id})
@@ -204,7 +205,7 @@ func TestCheckRecommendsNoDeletionWhileThereIsAnotherCopy(t *testing.T) {
 	complete()
 	second := backendtest.PutObject(t, h.store, id+"-"+token, []byte("x"), 1)
 	h.update(id, func(m *image.Image) {
-		m.Locations = append(m.Locations, image.Location{URL: image.Secret(second.Reveal()), Status: "active"})
+		m.Locations = append(m.Locations, image.Location{URL: secret.Text(second.Reveal()), Status: "active"})
 	})
 	actions := func() (all []string) {
 		h.Found = func(p Problem) { all = append(all, p.Action) }
@@ -269,9 +270,9 @@ func (h *harness) AbortPublicName(context.Context, string, registry.PublicName) 
 
 func (h *harness) DeleteForeign(context.Context, registry.Upload) error { return errors.ErrUnsupported }
 
-func (h *harness) AbortLocator(context.Context, string, image.Secret) (bool, error) { return true, nil }
+func (h *harness) AbortLocator(context.Context, string, secret.Text) (bool, error) { return true, nil }
 
-func (h *harness) DeleteLocator(ctx context.Context, _ string, at image.Secret) error {
+func (h *harness) DeleteLocator(ctx context.Context, _ string, at secret.Text) error {
 	if err := h.store.Delete(ctx, backends.NewLocator(at.Reveal())); !errors.Is(err, backends.ErrNotFound) {
 		return err
 	}

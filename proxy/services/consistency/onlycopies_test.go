@@ -8,6 +8,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -28,7 +29,7 @@ func TestOnlyCopiesAreThoseThatNoRunningNodeCanRead(t *testing.T) {
 		}
 		up, err := h.db.Uploads.BeginCopy(ctx, id, store, node)
 		testkit.Must(t, err)
-		url := image.Secret("mem://" + map[string]string{"local": "m", "second": "s", "shared": "o"}[store] + "/" + id)
+		url := secret.Text("mem://" + map[string]string{"local": "m", "second": "s", "shared": "o"}[store] + "/" + id)
 		testkit.Must(t, h.db.Uploads.SaveLocator(ctx, up.Token, url))
 		at := registry.Activation{Size: 1, URL: url, Metadata: map[string]string{image.StoreKey: store}, Node: node}
 		_, err = h.db.Uploads.ReplaceLocation(ctx, up, image.Location{}, at)

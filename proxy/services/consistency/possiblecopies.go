@@ -9,6 +9,7 @@ import (
 	"glimpse/backends"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -64,9 +65,9 @@ func (r *run) reportPossibleCopy(ctx context.Context, st *origin.Store, o unused
 	if _, err := st.Backend.Stat(ctx, o.at.AsOwn()); errors.Is(err, backends.ErrNotFound) {
 		return
 	}
-	name := image.ParseObject(image.Secret(o.at.Reveal())).Key
+	name := image.ParseObject(secret.Text(o.at.Reveal())).Key
 	r.report(Problem{
 		What: "no image uses an object, but it may be the only copy of an image", Where: st.ID, ImageID: o.imageID,
-		Action: "keep the object " + name + ", and run glimpse db reattach", PossibleCopy: image.Secret(o.at.Reveal()),
+		Action: "keep the object " + name + ", and run glimpse db reattach", PossibleCopy: secret.Text(o.at.Reveal()),
 	})
 }

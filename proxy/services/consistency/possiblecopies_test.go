@@ -10,6 +10,7 @@ import (
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -42,7 +43,7 @@ func (h *harness) addLeftover(id string) backends.Locator {
 	up, err := h.db.Uploads.BeginCopy(ctx, id, "main", "n1")
 	testkit.Must(h.t, err)
 	at := backendtest.PutObject(h.t, h.store, id+"-"+token, []byte("x"), 1)
-	testkit.Must(h.t, h.db.Uploads.SaveLocator(ctx, up.Token, image.Secret(at.Reveal())))
+	testkit.Must(h.t, h.db.Uploads.SaveLocator(ctx, up.Token, secret.Text(at.Reveal())))
 	testkit.Must(h.t, h.db.Uploads.AbortUpload(ctx, up.Token, true))
 	return at
 }
@@ -51,7 +52,7 @@ func TestUnusedObjectMayBeTheOnlyCopy(t *testing.T) {
 	moveTo := func(url string) func(*harness, string, backends.Locator) {
 		return func(h *harness, id string, at backends.Locator) {
 			testkit.Must(t, h.store.Delete(t.Context(), at))
-			l := image.Location{URL: image.Secret(strings.ReplaceAll(url, "ID", id)), Status: "active"}
+			l := image.Location{URL: secret.Text(strings.ReplaceAll(url, "ID", id)), Status: "active"}
 			h.update(id, func(m *image.Image) { m.Locations = []image.Location{l} })
 		}
 	}
@@ -98,7 +99,7 @@ func TestDamagedLocationConfirmsNoData(t *testing.T) {
 	h.addLeftover(id)
 	h.markDamaged()
 	h.update(id, func(m *image.Image) {
-		m.Locations = append(m.Locations, image.Location{URL: image.Secret("file:///former/" + id), Status: "active"})
+		m.Locations = append(m.Locations, image.Location{URL: secret.Text("file:///former/" + id), Status: "active"})
 	})
 	h.DeleteUnused = true
 	if got := h.actions(); !strings.Contains(got, "keep the object "+id+"-"+token+": this node can't confirm") {
@@ -123,7 +124,7 @@ func TestDamagedImageIsGivenUpOnlyWithoutHope(t *testing.T) {
 	isNew = false
 	second := backendtest.PutObject(t, h.store, id+"-"+token, []byte("x"), 1)
 	h.update(id, func(m *image.Image) {
-		m.Locations = append(m.Locations, image.Location{URL: image.Secret(second.Reveal()), Status: "active"})
+		m.Locations = append(m.Locations, image.Location{URL: secret.Text(second.Reveal()), Status: "active"})
 	})
 	if got := h.actions(); !strings.HasSuffix(got, "from another copy of the image") {
 		t.Errorf("with another copy: %s", got)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -18,7 +19,7 @@ func TestSurveyNamesNoPlaceOfURLWithSecret(t *testing.T) {
 		id, _, complete := h.upload("")
 		complete()
 		h.update(id, func(m *image.Image) {
-			m.Locations = []image.Location{{URL: image.Secret(place + id), Status: "active"}}
+			m.Locations = []image.Location{{URL: secret.Text(place + id), Status: "active"}}
 		})
 	}
 	got, err := Survey{Registry: h.db.Inventory, Stores: h.Stores}.Run(t.Context())

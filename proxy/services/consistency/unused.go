@@ -8,6 +8,7 @@ import (
 	"glimpse/backends"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 
 	"golang.org/x/sync/errgroup"
@@ -66,7 +67,7 @@ func (r *run) markUsed(stores []origin.Store, l registry.ImageLocation) {
 	for i := range stores {
 		id := objectID{stores[i].ID, key}
 		o, ok := r.unused[id]
-		switch at := image.LocationIn(id.store, image.Secret(o.at.Reveal())); {
+		switch at := image.LocationIn(id.store, secret.Text(o.at.Reveal())); {
 		case ok && l.MayShareObject(at):
 			delete(r.unused, id)
 		case ok && l.IsTwin(at):
@@ -77,7 +78,7 @@ func (r *run) markUsed(stores []origin.Store, l registry.ImageLocation) {
 }
 
 func hasTwin(locations []registry.ImageLocation, at backends.Locator) bool {
-	object := image.Location{URL: image.Secret(at.Reveal())}
+	object := image.Location{URL: secret.Text(at.Reveal())}
 	return slices.ContainsFunc(locations, func(l registry.ImageLocation) bool { return l.IsTwin(object) })
 }
 
@@ -106,7 +107,7 @@ func (r *run) reportUnused(ctx context.Context) error {
 func (r *run) reportObject(
 	ctx context.Context, st *origin.Store, o unusedObject, needed []registry.ImageLocation,
 ) error {
-	at := image.Secret(o.at.Reveal())
+	at := secret.Text(o.at.Reveal())
 	if o.kind == unknownObject { // a Glance or a running upload may be about to add its location
 		if use, err := r.Registry.NameUse(ctx, o.imageID, image.LocationIn(st.ID, at)); err != nil || use.User > registry.NameResting {
 			return err

@@ -11,6 +11,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -38,7 +39,7 @@ func TestObjectsThatAreBeingWrittenAreNotListed(t *testing.T) {
 	id := h.addGlanceObject(func(m *image.Image) { m.Status = image.Active })
 	up, err := h.db.Uploads.BeginCopy(t.Context(), id, "main", "n1")
 	testkit.Must(t, err)
-	testkit.Must(t, h.db.Uploads.ClaimName(t.Context(), up.Token, registry.PublicName{URL: image.Secret("mem://m/" + id), Identity: "1"}))
+	testkit.Must(t, h.db.Uploads.ClaimName(t.Context(), up.Token, registry.PublicName{URL: secret.Text("mem://m/" + id), Identity: "1"}))
 
 	queued := h.addGlanceObject(func(*image.Image) {})
 	if _, found := h.check(); !slices.Equal(found, []string{mayBeForeign + queued}) {
@@ -52,7 +53,7 @@ const mayBeForeign = "no image uses an object, but another service may have writ
 func TestObjectsOfUnreadableLocationsAreNotListed(t *testing.T) {
 	h := newHarness(t)
 	h.addGlanceObject(func(m *image.Image) {
-		m.Status, m.Locations = image.Active, []image.Location{{URL: image.Secret(strings.Repeat("QUJD", 16)), Status: "active"}}
+		m.Status, m.Locations = image.Active, []image.Location{{URL: secret.Text(strings.Repeat("QUJD", 16)), Status: "active"}}
 	})
 	if _, found := h.check(); len(found) > 0 {
 		t.Errorf("%q", found)
@@ -63,7 +64,7 @@ func TestObjectsOfUnreadableLocationsAreNotListed(t *testing.T) {
 func TestCheckAdvisesNoDeletionOfTheObjectOfAnExistingImage(t *testing.T) {
 	h := newHarness(t)
 	h.addGlanceObject(func(m *image.Image) {
-		m.Status, m.Locations = image.Active, []image.Location{{URL: image.Secret("file:///link/" + m.ID), Status: "active"}}
+		m.Status, m.Locations = image.Active, []image.Location{{URL: secret.Text("file:///link/" + m.ID), Status: "active"}}
 	})
 	var actions []string
 	h.Found = func(p Problem) { actions = append(actions, p.Action) }

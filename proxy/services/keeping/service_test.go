@@ -12,6 +12,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 	"glimpse/registry/sqlstore/sqltest"
@@ -44,7 +45,7 @@ func (f fixture) node(id, zone string, rules map[string]StoreRules) *Service {
 }
 
 func locationIn(store, id string) image.Location {
-	l := image.LocationIn(store, image.Secret("mem://"+store+"/"+id))
+	l := image.LocationIn(store, secret.Text("mem://"+store+"/"+id))
 	l.Status = "active"
 	return l
 }

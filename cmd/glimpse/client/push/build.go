@@ -10,7 +10,6 @@ import (
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/swap"
-	"glimpse/registry"
 	"glimpse/registry/image"
 )
 
@@ -84,7 +83,7 @@ func (r *Request) mayResume(m imageapi.Record) bool {
 	lacksStore := slices.ContainsFunc(append(slices.Clip(r.Stores), r.Store), func(store string) bool {
 		return store != "" && !slices.Contains(stores, store)
 	})
-	isConverted := m.Text("disk_format") == "raw" && m[registry.UploadedHashProperty] != nil
+	isConverted := m.Text("disk_format") == "raw" && m[image.UploadedHashProperty] != nil
 	hasFormats := (m["disk_format"] == wanted["disk_format"] || isConverted) &&
 		m["container_format"] == wanted["container_format"]
 	return swap.IsUnfinished(m) && swap.IsActive(m) && m[image.MisnamedProperty] == nil &&

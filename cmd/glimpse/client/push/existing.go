@@ -10,7 +10,6 @@ import (
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/swap"
-	"glimpse/registry"
 	"glimpse/registry/image"
 )
 
@@ -20,7 +19,7 @@ func fileTag(h image.FileHash) string { return "file-" + string(h) }
 // listHashes returns the hashes that the service has found when the file of an image arrived.
 func listHashes(m imageapi.Record) []image.FileHash {
 	return slices.DeleteFunc([]image.FileHash{
-		image.FileHash(m.Text(image.VerifiedHashProperty)), image.FileHash(m.Text(registry.UploadedHashProperty)),
+		image.FileHash(m.Text(image.VerifiedHashProperty)), image.FileHash(m.Text(image.UploadedHashProperty)),
 		image.FileHash(m.Text("os_hash_algo") + ":" + m.Text("os_hash_value")),
 	}, func(h image.FileHash) bool { _, digits := h.Split(); return digits == "" })
 }

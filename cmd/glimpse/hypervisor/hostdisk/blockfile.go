@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/proxy/formats/holes"
 
 	"github.com/zeebo/xxh3"
@@ -21,7 +22,7 @@ const (
 	// pageSize is the number of bytes with a common checksum. Guests read whole pages, so a small
 	// read needs only one checksum.
 	pageSize      = 4 << 10
-	pagesPerBlock = BlockSize / pageSize
+	pagesPerBlock = imageapi.BlockSize / pageSize
 	sumSize       = 8
 	recordSize    = pagesPerBlock * sumSize
 	// pagesPerRead limits the data that is read before it is checked, so that it is still in the
@@ -32,7 +33,7 @@ const (
 // checksum returns the checksum of a page. It is never 0, because 0 marks a missing page.
 func checksum(page []byte) uint64 { return max(1, xxh3.Hash(page)) }
 
-var zeroBlock [BlockSize]byte
+var zeroBlock [imageapi.BlockSize]byte
 
 // blockFile stores the blocks of a disk with their checksums.
 type blockFile struct {
@@ -76,10 +77,12 @@ func (f *blockFile) close() {
 	}
 }
 
-func (f *blockFile) blocks() uint32 { return uint32((f.size + BlockSize - 1) / BlockSize) }
+func (f *blockFile) blocks() uint32 {
+	return uint32((f.size + imageapi.BlockSize - 1) / imageapi.BlockSize)
+}
 
 func (f *blockFile) blockLength(block uint32) int {
-	return int(min(BlockSize, f.size-int64(block)*BlockSize))
+	return int(min(imageapi.BlockSize, f.size-int64(block)*imageapi.BlockSize))
 }
 
 // readBuffer is the memory of a read.
@@ -97,8 +100,8 @@ func (f *blockFile) readAt(p []byte, off int64) (n int) {
 	defer readBuffers.Put(b)
 	for m := f.holes.Load(); n < len(p); {
 		at := off + int64(n)
-		end, isHole := m.Find(uint32(at / BlockSize))
-		part := p[n:][:min(int64(len(p)-n), int64(end)*BlockSize-at)]
+		end, isHole := m.Find(uint32(at / imageapi.BlockSize))
+		part := p[n:][:min(int64(len(p)-n), int64(end)*imageapi.BlockSize-at)]
 		if isHole {
 			clear(part)
 			n += len(part)
@@ -182,12 +185,12 @@ func isZero(data []byte) bool {
 
 // dropDamaged drops the damaged blocks of a range.
 func (f *blockFile) dropDamaged(first, end uint32) error {
-	missing, buf := f.listMissing(first, end), make([]byte, BlockSize)
+	missing, buf := f.listMissing(first, end), make([]byte, imageapi.BlockSize)
 	for n := first; n < end; n++ {
 		if f.isHole(n) || slices.Contains(missing, n) {
 			continue
 		}
-		if b := buf[:f.blockLength(n)]; f.readAt(b, int64(n)*BlockSize) < len(b) {
+		if b := buf[:f.blockLength(n)]; f.readAt(b, int64(n)*imageapi.BlockSize) < len(b) {
 			if err := f.drop(n, n+1); err != nil {
 				return err
 			}
@@ -201,7 +204,7 @@ func (f *blockFile) write(block uint32, data []byte) error {
 	if f.isHole(block) { // it was requested before the holes were known
 		return nil
 	}
-	off := int64(block) * BlockSize
+	off := int64(block) * imageapi.BlockSize
 	if isZero(data) {
 		// The file can have other data here, from a damaged or dropped block.
 		err := clearRange(f.data, off, int64(len(data)))
@@ -215,7 +218,7 @@ func (f *blockFile) write(block uint32, data []byte) error {
 		return err
 	}
 	record := zeroRecord()
-	if &data[0] != &zeroBlock[0] || len(data) < BlockSize {
+	if &data[0] != &zeroBlock[0] || len(data) < imageapi.BlockSize {
 		record = newRecord(data)
 	}
 	_, err := f.sums.WriteAt(record[:], int64(block)*recordSize)
@@ -239,7 +242,7 @@ func (f *blockFile) drop(first, end uint32) error {
 	if err != nil {
 		return err
 	}
-	return clearRange(f.data, int64(first)*BlockSize, int64(end-first)*BlockSize)
+	return clearRange(f.data, int64(first)*imageapi.BlockSize, int64(end-first)*imageapi.BlockSize)
 }
 
 // sync makes the stored blocks durable.

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/registry/base/pause"
 
 	"github.com/google/renameio/v2"
@@ -259,7 +260,7 @@ func (d *Disk) completeStep(blocks []uint32, isRetry bool) error {
 		}
 	}
 	if rate := s.config.CompletionRate; rate > 0 {
-		blocks = blocks[:min(int64(len(blocks)), max(1, rate/(BlockSize/stepSeconds)))]
+		blocks = blocks[:min(int64(len(blocks)), max(1, rate/(imageapi.BlockSize/stepSeconds)))]
 	}
 	return d.fetchAhead(blocks, func(ctx context.Context, data []byte) error {
 		if !isZero(data) {

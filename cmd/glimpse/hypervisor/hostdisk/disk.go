@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"glimpse/cmd/glimpse/client/imageapi"
 )
 
 // maxReadBlocks limits the blocks that a read requests at once.
@@ -116,7 +118,7 @@ func jitter(t time.Duration) time.Duration { return t/2 + rand.N(t/2) }
 
 // blockRange returns the blocks of a range of bytes.
 func blockRange(off int64, n int) (first, end uint32) {
-	return uint32(off / BlockSize), uint32((off + int64(n) + BlockSize - 1) / BlockSize)
+	return uint32(off / imageapi.BlockSize), uint32((off + int64(n) + imageapi.BlockSize - 1) / imageapi.BlockSize)
 }
 
 // countStored returns a number that changes when a block has been stored.
@@ -131,7 +133,7 @@ func (d *Disk) countStored() int64 {
 // again. stored is the result of countStored before the caller has read from the folder.
 func (d *Disk) awaitBlock(ctx context.Context, w *waiter, off int64, n int, stored int64) ([]byte, error) {
 	first, end := blockRange(off, n)
-	begin := off % BlockSize
+	begin := off % imageapi.BlockSize
 	if data, ok := d.store.unstored.Get(blockKey{d, first}); ok {
 		return data[begin:], nil
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/hypervisor/hostdisk"
 	"glimpse/cmd/glimpse/hypervisor/hostdisk/disktest"
 
@@ -18,7 +19,7 @@ import (
 
 const (
 	imageID = "5a3c2a0e-6c2c-4c6b-8f0a-2f6d3c1f7a11"
-	block   = hostdisk.BlockSize
+	block   = imageapi.BlockSize
 )
 
 func TestMain(m *testing.M) {

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/proxy/formats/holes"
 
 	"github.com/google/renameio/v2"
@@ -89,8 +90,8 @@ func (d *Disk) FindExtent(ctx context.Context, off int64) (end int64, isHole boo
 	if d.file.holes.Load() == nil {
 		d.awaitHoles(ctx)
 	}
-	block, isHole := d.file.findExtent(uint32(off / BlockSize))
-	return min(int64(block)*BlockSize, d.Size()), isHole
+	block, isHole := d.file.findExtent(uint32(off / imageapi.BlockSize))
+	return min(int64(block)*imageapi.BlockSize, d.Size()), isHole
 }
 
 // awaitHoles waits for the answer of the nodes, but no longer than holesTimeout after the question.

@@ -17,10 +17,6 @@ import (
 	"glimpse/registry/base/pause"
 )
 
-// BlockSize is the number of bytes that are transferred and stored together. The last block of a
-// disk can be shorter.
-const BlockSize = imageapi.BlockSize
-
 // ErrNoDisk reports that the nodes offer no such disk. The caller can get the image in another way.
 var ErrNoDisk = errors.New("no node offers this disk")
 

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"glimpse/cmd/glimpse/client/imageapi"
 )
 
 // State describes a disk for operators. Its JSON form is an interface for scripts: fields may be added.
@@ -183,7 +185,7 @@ func (f *blockFile) measure() (stored, missing int64) {
 			continue
 		}
 		end = min(end, first+scanBlocks, f.blocks())
-		stored += min(int64(end)*BlockSize, f.size) - int64(first)*BlockSize
+		stored += min(int64(end)*imageapi.BlockSize, f.size) - int64(first)*imageapi.BlockSize
 		for _, b := range f.listMissing(first, end) {
 			missing += int64(f.blockLength(b))
 		}

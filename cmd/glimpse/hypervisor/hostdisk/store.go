@@ -104,7 +104,7 @@ func Open(c Config) (_ *Store, err error) {
 	s := &Store{
 		config: c, disks: map[string]*Disk{}, lock: flock.New(filepath.Join(c.Folder, "lock")),
 		nearlyFull: make(chan struct{}, 1), holdsChanged: make(chan struct{}, 1),
-		completion: make(chan struct{}, 1), completionRate: rate.NewLimiter(rate.Inf, BlockSize),
+		completion: make(chan struct{}, 1), completionRate: rate.NewLimiter(rate.Inf, imageapi.BlockSize),
 	}
 	if c.CompletionRate > 0 {
 		s.completionRate.SetLimit(rate.Limit(c.CompletionRate))

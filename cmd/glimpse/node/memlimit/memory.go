@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"glimpse/cmd/glimpse/config"
+	"glimpse/registry/base/settings"
 )
 
 // Plan divides the memory of a node, in bytes.
@@ -55,7 +55,7 @@ func FitIntoOwnCgroup(ctx context.Context, configured Plan, isEnough func(buffer
 	if configured.Buffers+MinHeap > limit/10*9 {
 		log.WarnContext(ctx, "cache.memory.size is too large for the memory limit of the node's cgroup, so the memory cache shrinks as far as "+
 			"it can", "remedy", "raise the limit (MemoryMax= of systemd), or reduce cache.memory.size",
-			"limit", config.Bytes(limit).String(), "memory_cache", config.Bytes(plan.Buffers).String())
+			"limit", settings.Size(limit).String(), "memory_cache", settings.Size(plan.Buffers).String())
 	}
 	return plan
 }
@@ -75,7 +75,7 @@ const (
 )
 
 // HeapLimit returns the memory limit for the Go runtime: 90% of the memory, without the buffers outside the heap.
-func HeapLimit(slabs config.Bytes) (int64, error) {
+func HeapLimit(slabs settings.Size) (int64, error) {
 	total, ok := memoryLimit("/")
 	if !ok {
 		return math.MaxInt64, nil // no limit
@@ -83,7 +83,7 @@ func HeapLimit(slabs config.Bytes) (int64, error) {
 	heap := total/10*9 - int64(slabs)
 	if heap < MinHeap {
 		return 0, fmt.Errorf("cache.memory.size: %s leaves too little of the %s that this node may use; set it to %s or less",
-			slabs, config.Bytes(total), config.Bytes(max(0, total/10*9-MinHeap)))
+			slabs, settings.Size(total), settings.Size(max(0, total/10*9-MinHeap)))
 	}
 	return heap, nil
 }

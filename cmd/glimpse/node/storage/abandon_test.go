@@ -10,6 +10,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -36,8 +37,8 @@ func (s lostSite) addImage(stores ...string) image.Image {
 			file = filepath.Join(s.dir, m.ID)
 			testkit.Must(s.t, os.WriteFile(file, []byte("data"), 0o600))
 		}
-		m.Locations = append(m.Locations, image.LocationIn(store, image.Secret("file://"+file)))
-		testkit.Must(s.t, s.DB.Deletions.AdoptObject(s.t.Context(), m.ID, store, store, image.Secret("file://"+file)))
+		m.Locations = append(m.Locations, image.LocationIn(store, secret.Text("file://"+file)))
+		testkit.Must(s.t, s.DB.Deletions.AdoptObject(s.t.Context(), m.ID, store, store, secret.Text("file://"+file)))
 	}
 	m, err := s.DB.Images.Create(s.t.Context(), m)
 	testkit.Must(s.t, err)

@@ -17,6 +17,7 @@ import (
 	"glimpse/cmd/glimpse/config/datadir"
 	"glimpse/cmd/glimpse/ops/diagnosis"
 	"glimpse/cmd/glimpse/ops/doctor"
+	"glimpse/proxy/images/farstore"
 	"glimpse/proxy/images/operations"
 	"glimpse/proxy/images/origin"
 	"glimpse/proxy/images/parallel"
@@ -110,7 +111,7 @@ func ConnectStores(ctx context.Context, c config.Config, db *sqlstore.DB, log *s
 
 // StoreCheck is the result of CheckStore.
 type StoreCheck struct {
-	doctor.StoreReport
+	farstore.CheckReport
 	Err  error
 	Took time.Duration
 }
@@ -144,7 +145,7 @@ func (a *Admin) checkEach(ctx context.Context, c config.Config, list []origin.St
 }
 
 // CheckStore tests a store; see doctor.CheckStore.
-func (a *Admin) CheckStore(ctx context.Context, st origin.Store) (doctor.StoreReport, error) {
+func (a *Admin) CheckStore(ctx context.Context, st origin.Store) (farstore.CheckReport, error) {
 	return doctor.CheckStore(ctx, st, a.FindImageIn)
 }
 

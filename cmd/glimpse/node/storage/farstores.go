@@ -11,7 +11,6 @@ import (
 	"glimpse/cluster/ca"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
-	"glimpse/cmd/glimpse/ops/doctor"
 	"glimpse/proxy/images/farstore"
 	"glimpse/proxy/images/origin"
 	"glimpse/proxy/images/twins"
@@ -42,7 +41,7 @@ func (t *storeTasks) OpenCopyHere(ctx context.Context, l registry.ImageLocation)
 	return t.admin.Deleter.Twins().OpenHere(ctx, l)
 }
 
-func (t *storeTasks) CheckHere(ctx context.Context, st origin.Store) (doctor.StoreReport, error) {
+func (t *storeTasks) CheckHere(ctx context.Context, st origin.Store) (farstore.CheckReport, error) {
 	return t.admin.CheckStore(ctx, st)
 }
 

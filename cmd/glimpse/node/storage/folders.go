@@ -43,7 +43,7 @@ type folderRegistry struct {
 }
 
 // verifyFolders makes a file store compare its folders with the database. Client nodes never read read-only folders.
-func verifyFolders(f *open.File, oc open.Config, c config.Config, node string, r folderRecords) {
+func verifyFolders(f *file.Driver, oc open.Config, c config.Config, node string, r folderRecords) {
 	if oc.ReadOnly && c.Node.Role == "client" {
 		return
 	}

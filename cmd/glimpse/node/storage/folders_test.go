@@ -13,10 +13,13 @@ import (
 	"uuid"
 
 	"glimpse/backends"
+	"glimpse/backends/driver"
+	"glimpse/backends/file"
 	"glimpse/backends/open"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
 )
@@ -39,9 +42,9 @@ func (n folderNode) canUse(t *testing.T, r *sqltest.Store, folder string) bool {
 	if n.role != "" {
 		c.Node.Role = n.role
 	}
-	oc, err := open.Decode("main", config.Store{"type": "file", "path": folder, "shared": n.shared, "read_only": n.readOnly}, open.Dirs{})
+	oc, err := open.Decode("main", config.Store{"type": "file", "path": folder, "shared": n.shared, "read_only": n.readOnly}, driver.Dirs{})
 	testkit.Must(t, err)
-	verifyFolders(oc.Driver.(*open.File), oc, c, n.id, folderRecords{r, r})
+	verifyFolders(oc.Driver.(*file.Driver), oc, c, n.id, folderRecords{r, r})
 	s, err := open.Open(t.Context(), "main", oc)
 	testkit.Must(t, err)
 	defer s.Close()
@@ -61,7 +64,7 @@ func createImage(t *testing.T, r registry.Registry, folder, holder string) {
 	testkit.Must(t, err)
 	up, err := r.BeginUpload(t.Context(), m.ID, "main", "")
 	testkit.Must(t, err)
-	a := registry.Activation{Size: 1, HashAlgo: "sha512", HashValue: "h", URL: image.Secret("file://" + folder + "/" + m.ID), Node: holder, Key: "c:" + m.ID}
+	a := registry.Activation{Size: 1, HashAlgo: "sha512", HashValue: "h", URL: secret.Text("file://" + folder + "/" + m.ID), Node: holder, Key: "c:" + m.ID}
 	if _, err := r.CompleteUpload(t.Context(), up.Token, a); err != nil {
 		t.Fatal(err)
 	}
@@ -110,7 +113,7 @@ func TestNewNodeMayStartWithEmptyPrivateFolder(t *testing.T) {
 func TestFolderFilesAreFoundByGlanceAndGlimpseURLs(t *testing.T) {
 	folder, r := "/srv/all images", sqltest.New(t, time.Minute)
 	for _, url := range []string{"file:///srv/all images/a", "file:///srv/all%20images/b", "filesystem:///srv/all images/c", "file:///srv/other/d"} {
-		m := image.Image{ID: uuid.New().String(), Status: image.Active, Visibility: image.Private, Locations: []image.Location{{URL: image.Secret(url), Status: "active"}}}
+		m := image.Image{ID: uuid.New().String(), Status: image.Active, Visibility: image.Private, Locations: []image.Location{{URL: secret.Text(url), Status: "active"}}}
 		if _, err := r.Create(t.Context(), m); err != nil {
 			t.Fatal(err)
 		}

@@ -11,6 +11,7 @@ import (
 	"glimpse/backends/open"
 	"glimpse/proxy/images/origin"
 	"glimpse/registry/base/pause"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -56,7 +57,7 @@ func askFSID(ctx context.Context, st origin.Store) {
 	defer cancel()
 	if ceph, ok := backends.As[backends.DirectStore](st.Backend); ok {
 		if at, err := ceph.DirectLocation(ctx, "any"); err == nil {
-			fsid, _ := image.ParseObject(image.Secret(at.Reveal())).Place()
+			fsid, _ := image.ParseObject(secret.Text(at.Reveal())).Place()
 			st.FSID.Store(&fsid)
 		}
 	}

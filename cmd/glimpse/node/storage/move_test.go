@@ -15,6 +15,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -28,7 +29,7 @@ func openForMove(t *testing.T, oldFolder, newFolder string) (*Admin, image.Image
 	a, err := s.openForCommand(s.Log)
 	testkit.Must(t, err)
 	m, err := db.Images.Update(t.Context(), addOldImage(t, db, "old", oldFolder).ID, func(m *image.Image) error {
-		m.Locations = append(m.Locations, image.LocationIn("new", image.Secret("file://"+newFolder+"/"+m.ID)))
+		m.Locations = append(m.Locations, image.LocationIn("new", secret.Text("file://"+newFolder+"/"+m.ID)))
 		return nil
 	})
 	testkit.Must(t, err)
@@ -88,7 +89,7 @@ func TestMoveReportsReplacedDataInOldStore(t *testing.T) {
 	oldFolder, newFolder := t.TempDir(), t.TempDir()
 	a, m := openForMove(t, oldFolder, newFolder)
 	testkit.Must(t, os.WriteFile(filepath.Join(newFolder, m.ID), []byte("data"), 0o600))
-	replaced := image.Secret("file://" + oldFolder + "/" + m.ID + "-0123456789abcdef0123456789abcdef")
+	replaced := secret.Text("file://" + oldFolder + "/" + m.ID + "-0123456789abcdef0123456789abcdef")
 	_, err := a.DB.Deletions.ReleaseObject(t.Context(), m.ID, "old", "", replaced)
 	testkit.Must(t, err)
 	move, err := a.BeginMove(t.Context(), m.ID, "old", "new", nil)
@@ -140,7 +141,7 @@ func TestMoveRefusesOneBucketWithTwoProtocols(t *testing.T) {
 	id := addOldImage(t, db, "old", "swift+config://ref1/images").ID
 	objects.Store(id, true)
 	_, err = db.Images.Update(t.Context(), id, func(m *image.Image) error {
-		m.Locations = append(m.Locations, image.LocationIn("new", image.Secret("s3://"+host+"/images/"+id)))
+		m.Locations = append(m.Locations, image.LocationIn("new", secret.Text("s3://"+host+"/images/"+id)))
 		return nil
 	})
 	testkit.Must(t, err)

@@ -13,6 +13,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 )
@@ -32,7 +33,7 @@ func addOldImage(t *testing.T, db *sqlstore.DB, store, place string) image.Image
 		testkit.Must(t, os.WriteFile(filepath.Join(place, m.ID), []byte("data"), 0o600))
 		place = "file://" + place
 	}
-	m.Locations = []image.Location{image.LocationIn(store, image.Secret(place+"/"+m.ID))}
+	m.Locations = []image.Location{image.LocationIn(store, secret.Text(place+"/"+m.ID))}
 	m, err := db.Images.Create(t.Context(), m)
 	testkit.Must(t, err)
 	return m

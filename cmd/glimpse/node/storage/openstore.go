@@ -8,7 +8,9 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/driver"
+	"glimpse/backends/file"
 	"glimpse/backends/open"
+	"glimpse/backends/web"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/images/origin"
 )
@@ -18,7 +20,7 @@ func (s *Stores) openStore(ctx context.Context, id string) (origin.Store, error)
 	if err != nil {
 		return origin.Store{}, err
 	}
-	oc, err := open.Decode(id, keys, open.Dirs{Data: s.Config.DataDir, Config: s.Config.FilesDir()})
+	oc, err := open.Decode(id, keys, driver.Dirs{Data: s.Config.DataDir, Config: s.Config.FilesDir()})
 	if err != nil {
 		return origin.Store{}, err
 	}
@@ -26,7 +28,7 @@ func (s *Stores) openStore(ctx context.Context, id string) (origin.Store, error)
 	oc.KeepData = s.Config.Trial
 	//mutate:delete cmd/glimpse/commands.TestTemporaryFolderTakesNoUploads
 	oc.ReadOnly = oc.ReadOnly || s.Config.IsTemporary(oc)
-	if f, ok := oc.Driver.(*open.File); ok {
+	if f, ok := oc.Driver.(*file.Driver); ok {
 		verifyFolders(f, oc, s.Config, s.NodeID, folderRecords{savedMarkers{s.DB.Settings, s.Saved}, s.DB.Inventory})
 		//mutate:replace cmd/tests/systest/stores.TestFolderWithoutImagesIsMissedOnlyIfUploadsNeedIt && => ||
 		f.Optional = id != s.Config.DefaultStore && len(oc.Keep) == 0 // otherwise, uploads or copies need the folder
@@ -35,7 +37,7 @@ func (s *Stores) openStore(ctx context.Context, id string) (origin.Store, error)
 		}
 		f.Log = s.Log.With("store", id)
 	}
-	if w, ok := oc.Driver.(*open.Web); ok {
+	if w, ok := oc.Driver.(*web.Driver); ok {
 		//mutate:delete cmd/glimpse/node.TestURLsOfUsersFollowConfiguredRules
 		w.CheckProposed, w.DeniedNetworks = s.Config.Import.Rules.ForLocations(w.AllowedHosts)
 		w.AllowedHosts = slices.Concat(w.AllowedHosts, s.Config.Import.AllowedHosts)
@@ -83,7 +85,7 @@ type NewSecret struct {
 // Renew updates valid running stores, and returns the credentials that need a trial first. The returned keys take
 // effect only after a restart.
 func (s *Stores) Renew(next config.Config) (restart []string, secrets []NewSecret, err error) {
-	dirs := open.Dirs{Data: s.Config.DataDir, Config: next.FilesDir()}
+	dirs := driver.Dirs{Data: s.Config.DataDir, Config: next.FilesDir()}
 	var errs []error
 	for _, st := range s.list {
 		keys, ok := next.Stores[st.ID]

@@ -11,7 +11,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 )
 
 func TestExpiryIsReportedInTimeWithItsRemedy(t *testing.T) {
@@ -77,7 +77,7 @@ func TestExpiriesCoverOnlyFilesInUse(t *testing.T) {
 			c.Notifications.TransportURL, c.Notifications.SSL = "set", true
 		}},
 		{"[registry.url.ssl_ca registry.url.ssl_cert]", func(c *config.Config) {
-			c.Registry.URL = image.Secret("mysql://u:p?@db/glance?ssl_ca=" + file + "&ssl_cert=" + file)
+			c.Registry.URL = secret.Text("mysql://u:p?@db/glance?ssl_ca=" + file + "&ssl_cert=" + file)
 		}},
 		{"[stores.a.ca_file stores.b.cacert]", func(c *config.Config) {
 			c.Stores = map[string]config.Store{

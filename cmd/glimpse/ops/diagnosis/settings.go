@@ -11,8 +11,8 @@ import (
 	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/access/policy"
 	"glimpse/proxy/api/imageschema"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/base/settings"
-	"glimpse/registry/image"
 )
 
 // maxValue is the length of the longest value that a sentence shows.
@@ -105,7 +105,7 @@ func (l *settingList) addKeys(scope string, keys ...string) {
 }
 
 // addSecrets adds the keys of a rotation. With signs, the node itself uses the first key.
-func (l *settingList) addSecrets(key string, signs bool, secrets ...image.Secret) {
+func (l *settingList) addSecrets(key string, signs bool, secrets ...secret.Text) {
 	s := Setting{Key: key, Scope: digest(l.Secret, ""), Hidden: true}
 	for _, secret := range secrets {
 		//mutate:replace TestFactsContainOnlyKeyedDigestsOfSecrets l.Secret => nil

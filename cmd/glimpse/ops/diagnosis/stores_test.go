@@ -9,6 +9,7 @@ import (
 	"uuid"
 
 	"glimpse/cmd/glimpse/config"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
 )
@@ -17,7 +18,7 @@ func TestMissingStoresAreLogged(t *testing.T) {
 	r := sqltest.New(t, time.Minute)
 	for _, store := range []string{"main", "attic", "attic", "Cellar"} {
 		m := image.Image{ID: uuid.New().String(), Status: image.Active, Visibility: image.Private}
-		m.Locations = []image.Location{{URL: image.Secret("s3://x/" + m.ID), Metadata: map[string]string{"store": store}, Status: "active"}}
+		m.Locations = []image.Location{{URL: secret.Text("s3://x/" + m.ID), Metadata: map[string]string{"store": store}, Status: "active"}}
 		if _, err := r.Create(t.Context(), m); err != nil {
 			t.Fatal(err)
 		}

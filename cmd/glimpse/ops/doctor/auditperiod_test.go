@@ -7,6 +7,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/registry/base/settings"
 	"glimpse/registry/sqlstore/sqltest"
 )
 
@@ -14,7 +15,7 @@ func TestNoteGivesRealAuditPeriod(t *testing.T) {
 	db := sqltest.New(t, time.Minute)
 	var c config.Config
 	c.Audit.StorePeriod = 720 * time.Hour
-	expect := func(rate config.Bytes, want string) {
+	expect := func(rate settings.Size, want string) {
 		t.Helper()
 		c.Audit.StoreRate = rate << 20
 		if got := describeAuditPeriod(t.Context(), c, db.DB); !strings.Contains(got, want) || want == "" && got != "" {

@@ -19,7 +19,7 @@ import (
 	"glimpse/proxy/sending/delivery"
 	"glimpse/proxy/services/consistency"
 	"glimpse/registry"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/sqlstore"
 )
 
@@ -314,7 +314,7 @@ func checkLocations(ctx context.Context, c config.Config, db *sqlstore.DB, r *Re
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(urls, func(url image.Secret) bool { return url != "" && !strings.Contains(url.Reveal(), ":") }) {
+	if slices.ContainsFunc(urls, func(url secret.Text) bool { return url != "" && !strings.Contains(url.Reveal(), ":") }) {
 		r.Find(SettingDoubtful, encryptionKey, "the node can't decrypt the locations of some of the newest images",
 			"set api.metadata_encryption_key to the key with which Glance or the other nodes have written them")
 	}

@@ -52,7 +52,7 @@ func countParents(ctx context.Context, s backends.Store) *int {
 }
 
 // DescribeParents says why the pool of a store must stay although it looks empty. The text is "" if nothing is hidden.
-func DescribeParents(st origin.Store, r StoreReport) string {
+func DescribeParents(st origin.Store, r farstore.CheckReport) string {
 	switch {
 	case !st.Traits.Clones || r.Parents != nil && *r.Parents == 0:
 		return ""

@@ -13,7 +13,6 @@ import (
 	"syscall"
 
 	"glimpse/backends/file"
-	"glimpse/backends/open"
 	"glimpse/cluster/membership"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/ops/diagnosis"
@@ -81,7 +80,7 @@ func (p Parts) lacksRecords(ctx context.Context, c config.Config) bool {
 func checkFolders(c config.Config) error {
 	var errs []error
 	for id, oc := range diagnosis.DecodeStores(c) {
-		if f, ok := oc.Driver.(*open.File); ok {
+		if f, ok := oc.Driver.(*file.Driver); ok {
 			if err := f.CheckFolders(oc.ReadOnly); err != nil {
 				errs = append(errs, fmt.Errorf("stores.%s: %w", id, err))
 			}

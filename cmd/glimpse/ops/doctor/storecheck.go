@@ -18,9 +18,6 @@ import (
 	"glimpse/registry/base/pause"
 )
 
-// StoreReport describes a store apart from its errors.
-type StoreReport = farstore.CheckReport
-
 // probeSize is the size of the test object: more than a chunk, and no multiple of the block size.
 const probeSize = 5<<20 + 3
 
@@ -39,7 +36,7 @@ func IsWritable(st origin.Store) bool {
 type FindImage func(ctx context.Context, store string) ([]backends.Locator, error)
 
 // CheckStore counts unfinished uploads. Then it writes, reads and deletes an object, or reads an image if it can't write.
-func CheckStore(ctx context.Context, st origin.Store, find FindImage) (r StoreReport, err error) {
+func CheckStore(ctx context.Context, st origin.Store, find FindImage) (r farstore.CheckReport, err error) {
 	ctx, cancel := context.WithTimeout(ctx, storeCheckTime)
 	defer cancel()
 	if far, ok := backends.As[*farstore.Store](st.Backend); ok {
@@ -95,7 +92,7 @@ func readAnyImage(ctx context.Context, st origin.Store, find FindImage) error {
 
 // checkUnfinished counts the unfinished uploads. In a writable store, it begins and cancels an upload meanwhile, because
 // the description and the removal of an upload can need rights of their own.
-func checkUnfinished(ctx context.Context, st origin.Store, r *StoreReport) (err error) {
+func checkUnfinished(ctx context.Context, st origin.Store, r *farstore.CheckReport) (err error) {
 	key, token := backends.NewTestKey()
 	if IsWritable(st) {
 		w, cerr := st.Backend.Create(ctx, key, probeSize)
@@ -130,7 +127,7 @@ func checkUnfinished(ctx context.Context, st origin.Store, r *StoreReport) (err 
 }
 
 // checkList reads the beginning of the list of objects.
-func checkList(ctx context.Context, s backends.Store, r *StoreReport) {
+func checkList(ctx context.Context, s backends.Store, r *farstore.CheckReport) {
 	err := backends.List(ctx, s, func(string, backends.Locator) error { return errFound })
 	if err != nil && !errors.Is(err, errFound) && !errors.Is(err, errors.ErrUnsupported) {
 		r.Warnings = append(r.Warnings, "glimpse db check can't list the store: "+err.Error())
@@ -138,7 +135,7 @@ func checkList(ctx context.Context, s backends.Store, r *StoreReport) {
 }
 
 // checkVersions follows the deletion of the test object.
-func checkVersions(ctx context.Context, st origin.Store, r *StoreReport) {
+func checkVersions(ctx context.Context, st origin.Store, r *farstore.CheckReport) {
 	if s, ok := backends.As[backends.VersionKeeper](st.Backend); ok && IsWritable(st) {
 		if text := s.DescribeVersions(ctx); text != "" {
 			r.Warnings = append(r.Warnings, text)

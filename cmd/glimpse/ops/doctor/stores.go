@@ -45,7 +45,7 @@ func (n Node) checkStore(ctx context.Context, st origin.Store, r *Report) (works
 		r.Skip("the store " + st.ID + ", because it needs the token of a user")
 		return false, nil
 	}
-	if f, ok := oc.Driver.(*open.File); ok {
+	if f, ok := oc.Driver.(*file.Driver); ok {
 		if n.findMissingMount(ctx, st, r) {
 			return false, nil
 		}

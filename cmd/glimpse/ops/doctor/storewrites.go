@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"glimpse/backends"
-	"glimpse/backends/open"
+	"glimpse/backends/file"
 	"glimpse/cmd/glimpse/ops/diagnosis"
 	"glimpse/proxy/images/origin"
 )
@@ -34,7 +34,7 @@ func findLowSpace(ctx context.Context, st origin.Store, r *Report) {
 }
 
 // checkFolderAccess returns backends.ErrNotWritable for folders that the node can only read.
-func checkFolderAccess(f *open.File, writes bool) error {
+func checkFolderAccess(f *file.Driver, writes bool) error {
 	err := f.CheckFolders(!writes)
 	if err != nil && writes && !errors.Is(err, backends.ErrUnavailable) && f.CheckFolders(true) == nil {
 		return fmt.Errorf("%w: %w", backends.ErrNotWritable, err)

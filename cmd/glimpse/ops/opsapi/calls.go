@@ -8,10 +8,12 @@ import (
 	"slices"
 	"time"
 
+	"glimpse/cachestore/auditing"
 	"glimpse/cmd/glimpse/ops/diagnosis"
 	"glimpse/cmd/glimpse/ops/doctor"
 	"glimpse/cmd/glimpse/ops/status"
 	"glimpse/proxy/upstream"
+	"glimpse/registry/periodic"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -43,7 +45,7 @@ func (c *Client) ForgetNodes(ctx context.Context, nodes []string, zone string) (
 }
 
 // Services returns the periodic services of the node.
-func (c *Client) Services(ctx context.Context) (all []ServiceStatus, err error) {
+func (c *Client) Services(ctx context.Context) (all []periodic.Status, err error) {
 	return all, c.call(ctx, http.MethodGet, "/services", nil, &all)
 }
 
@@ -58,12 +60,12 @@ func (c *Client) LimitService(ctx context.Context, name string, bytes, requests 
 }
 
 // VerifyCache makes the node read its whole cache again, and returns without waiting for the end.
-func (c *Client) VerifyCache(ctx context.Context) (p CacheVerification, err error) {
+func (c *Client) VerifyCache(ctx context.Context) (p auditing.Progress, err error) {
 	return p, c.call(ctx, http.MethodPost, VerificationPath, struct{}{}, &p)
 }
 
 // CacheVerification returns the progress of VerifyCache.
-func (c *Client) CacheVerification(ctx context.Context) (p CacheVerification, err error) {
+func (c *Client) CacheVerification(ctx context.Context) (p auditing.Progress, err error) {
 	return p, c.call(ctx, http.MethodGet, VerificationPath, nil, &p)
 }
 

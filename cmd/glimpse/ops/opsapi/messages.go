@@ -1,9 +1,7 @@
 package opsapi
 
 import (
-	"glimpse/cachestore/auditing"
 	"glimpse/cmd/glimpse/ops/status"
-	"glimpse/registry/periodic"
 )
 
 // Paths of requests.
@@ -78,9 +76,6 @@ type ForgetRequest struct {
 	Zone  string   `json:"zone"`  // all missed nodes of this zone; "": none
 }
 
-// ServiceStatus describes a periodic service.
-type ServiceStatus = periodic.Status
-
 // ServiceRequest is the body of POST /services.
 type ServiceRequest struct {
 	Do   string `json:"do"`   // run, pause, resume or limit
@@ -89,9 +84,6 @@ type ServiceRequest struct {
 	Bytes    *int64 `json:"bytes,omitempty"`
 	Requests *int64 `json:"requests,omitempty"`
 }
-
-// CacheVerification is the progress of a verification of the whole cache.
-type CacheVerification = auditing.Progress
 
 // PrunedObjects are the cached objects of deleted images.
 type PrunedObjects struct {

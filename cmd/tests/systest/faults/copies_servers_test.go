@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/backends/driver"
 	"glimpse/backends/open"
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
@@ -151,7 +152,7 @@ func killCopy(t *testing.T, keys map[string]any) {
 // listUnfinished returns a function that lists the unfinished uploads in a store.
 func listUnfinished(t *testing.T, keys map[string]any) func() []backends.Locator {
 	t.Helper()
-	c, err := open.Decode("second", keys, open.Dirs{Data: t.TempDir(), Config: t.TempDir()})
+	c, err := open.Decode("second", keys, driver.Dirs{Data: t.TempDir(), Config: t.TempDir()})
 	testkit.Must(t, err)
 	s, err := open.Open(t.Context(), "second", c)
 	testkit.Must(t, err)

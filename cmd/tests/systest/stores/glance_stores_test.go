@@ -13,6 +13,7 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/tests/systest/nodetest"
+	"glimpse/registry/base/secret"
 	locations "glimpse/registry/image"
 )
 
@@ -75,7 +76,7 @@ func (p sharedDeployment) compareRecords(s nodetest.ComparedStore, first, second
 		}
 	}
 	shown := p.location(second)
-	shown["url"] = locations.WithoutCredentials(locations.Secret(shown["url"].(string))).Reveal()
+	shown["url"] = locations.WithoutCredentials(secret.Text(shown["url"].(string))).Reveal()
 	if all := p.ours.Show(second)["locations"]; !reflect.DeepEqual(all, []any{shown}) {
 		p.t.Errorf("Glance returns %v, Glimpse returns %v", shown, all)
 	}

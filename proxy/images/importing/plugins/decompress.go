@@ -10,10 +10,6 @@ import (
 // nodeLimits allow xz -9 and zstd -19. Usual disks stay far below the ratio, even if most of them is empty.
 var nodeLimits = unpack.Limits{Window: 64 << 20, Free: 10 << 30, Ratio: 500}
 
-// ErrOtherFile is the cause of an error if the plugins need the file a second time, with Data.IsOtherFile. Only the end of an
-// archive may show that the archive has no disk.
-var ErrOtherFile = unpack.ErrOtherFile
-
 // decompress replaces an archive by its content. Images in the container compressed stay as they are.
 func (p *Pipeline) decompress(ctx context.Context, d Data, _ []string) (Data, error) {
 	if textOf(d.Image.ContainerFormat) == "compressed" {

@@ -5,6 +5,7 @@ import (
 	"hash"
 	"io"
 
+	"glimpse/proxy/formats/unpack"
 	"glimpse/registry/image"
 )
 
@@ -50,7 +51,7 @@ func (b *checkedBody) Read(p []byte) (int, error) {
 // preferMismatch returns the error about the hash instead of err, if body has other data than expected. This error says more
 // than "the archive is damaged". It reads the rest of body.
 func preferMismatch(body io.Reader, err error) error {
-	if b, ok := body.(*checkedBody); ok && !errors.Is(err, ErrOtherFile) { // the next pass compares the hash
+	if b, ok := body.(*checkedBody); ok && !errors.Is(err, unpack.ErrOtherFile) { // the next pass compares the hash
 		if _, wrong := io.Copy(io.Discard, b); errors.Is(wrong, image.ErrUnexpectedHash) {
 			return wrong
 		}

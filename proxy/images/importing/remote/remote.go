@@ -17,6 +17,7 @@ import (
 	"glimpse/proxy/access/identity"
 	"glimpse/proxy/images/hashing"
 	"glimpse/proxy/images/importing/fetch"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -53,7 +54,7 @@ type record struct {
 }
 
 // Open starts the download of an image, whose body the caller closes. iface is the endpoint's interface; "": public.
-func (s *Source) Open(ctx context.Context, token image.Secret, region, iface, id string) (Image, error) {
+func (s *Source) Open(ctx context.Context, token secret.Text, region, iface, id string) (Image, error) {
 	if token == "" {
 		return Image{}, image.Errorf(image.Unauthenticated, "The import from another region needs the token of a user.")
 	}
@@ -78,7 +79,7 @@ func (s *Source) Open(ctx context.Context, token image.Secret, region, iface, id
 }
 
 // findEndpoint returns the URL of the Image API without the version.
-func (s *Source) findEndpoint(ctx context.Context, token image.Secret, region, iface string) (string, error) {
+func (s *Source) findEndpoint(ctx context.Context, token secret.Text, region, iface string) (string, error) {
 	iface = cmp.Or(iface, "public")
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -93,7 +94,7 @@ func (s *Source) findEndpoint(ctx context.Context, token image.Secret, region, i
 }
 
 // readRecord reads the record of an active image and its properties with a configured prefix.
-func (s *Source) readRecord(ctx context.Context, token image.Secret, at string) (r record, properties map[string]string, err error) {
+func (s *Source) readRecord(ctx context.Context, token secret.Text, at string) (r record, properties map[string]string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)

@@ -16,6 +16,7 @@ import (
 
 	"glimpse/proxy/access/identity"
 	"glimpse/proxy/images/importing/fetch"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 
 	"go.uber.org/goleak"
@@ -63,7 +64,7 @@ func newRecord(data []byte) map[string]any {
 	}
 }
 
-func open(t *testing.T, s *Source, token image.Secret, region, iface, id string) ([]byte, Image, error) {
+func open(t *testing.T, s *Source, token secret.Text, region, iface, id string) ([]byte, Image, error) {
 	t.Helper()
 	m, err := s.Open(t.Context(), token, region, iface, id)
 	if err != nil {
@@ -116,7 +117,7 @@ func TestErrorsNameTheProblemAndNoToken(t *testing.T) {
 	data := []byte("the data")
 	s := newRegion(t, newRecord(data), data)
 	for _, c := range []struct {
-		token             image.Secret
+		token             secret.Text
 		region, iface, id string
 		kind              image.Kind
 	}{

@@ -9,6 +9,7 @@ import (
 	"glimpse/backends/mem"
 	"glimpse/cachestore/chunk"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 )
 
@@ -32,7 +33,7 @@ func Queue(t testing.TB, r registry.Images, change func(*image.Image)) image.Ima
 
 // Location returns a location in a store in memory that has the same name in its URLs.
 func Location(store, key string) image.Location {
-	return image.Location{URL: image.Secret("mem://" + store + "/" + key), Metadata: map[string]string{"store": store}, Status: "active"}
+	return image.Location{URL: secret.Text("mem://" + store + "/" + key), Metadata: map[string]string{"store": store}, Status: "active"}
 }
 
 // AddGlanceImage creates an active image as Glance does: Glimpse knows nothing about its data, and has only the
@@ -43,7 +44,7 @@ func AddGlanceImage(t testing.TB, r registry.Images, s *mem.Store, data []byte, 
 	s.Replace(m.ID, data)
 	m, err := r.Update(t.Context(), m.ID, func(m *image.Image) error {
 		m.Status, m.Size = image.Active, new(int64(len(data)))
-		m.Locations = []image.Location{{URL: image.Secret("mem://m/" + m.ID), Metadata: map[string]string{"store": "main"}, Status: "active"}}
+		m.Locations = []image.Location{{URL: secret.Text("mem://m/" + m.ID), Metadata: map[string]string{"store": "main"}, Status: "active"}}
 		if change != nil {
 			change(m)
 		}

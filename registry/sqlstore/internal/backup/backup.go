@@ -18,6 +18,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/engine"
 	"glimpse/registry/sqlstore/internal/schema"
@@ -34,7 +35,7 @@ type Backups interface {
 // Config has all that a restore must know about the meaning of records.
 type Config struct {
 	// Decrypt returns the URL for the text of a location, or the same text if it needs another key.
-	Decrypt func(text string) image.Secret
+	Decrypt func(text string) secret.Text
 	// AdaptRecords corrects the loaded records before the last commit. keepsCredentials: see schema.IsBeforeCleanLocations.
 	AdaptRecords func(w *PartWriter, keepsCredentials bool)
 }

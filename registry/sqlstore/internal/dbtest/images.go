@@ -8,6 +8,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/engine"
 )
@@ -48,7 +49,7 @@ func Upload(t *testing.T, db registry.Registry, id, key string) image.Image {
 	up, err := db.BeginUpload(t.Context(), m.ID, "main", "n1")
 	testkit.Must(t, err)
 	if m, err = db.CompleteUpload(t.Context(), up.Token, registry.Activation{
-		Size: 1, HashAlgo: "sha512", HashValue: "h", URL: image.Secret("file:///" + id), Node: "n1", Key: key, Segments: [][]byte{{1}, {2}},
+		Size: 1, HashAlgo: "sha512", HashValue: "h", URL: secret.Text("file:///" + id), Node: "n1", Key: key, Segments: [][]byte{{1}, {2}},
 	}); err != nil {
 		t.Fatal(err)
 	}

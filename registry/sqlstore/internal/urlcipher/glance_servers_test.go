@@ -11,13 +11,13 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
-var someURLs = []image.Secret{
+var someURLs = []secret.Text{
 	"http://h/x", "rbd://a/b/c/snap", "file:///0123456789abcdef", "swift+https://user%3Aa:päss@auth/v3/c/o",
-	image.Secret("s3://key:secret@s3.example.org/bucket/" + strings.Repeat("0", 200)),
+	secret.Text("s3://key:secret@s3.example.org/bucket/" + strings.Repeat("0", 200)),
 }
 
 // glanceCrypt calls a function of Glance's crypt module for each line.

@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"glimpse/registry"
-	"glimpse/registry/image"
+	"glimpse/registry/base/secret"
 )
 
 // maxURLBytes is the capacity of a column for URLs.
@@ -38,7 +38,7 @@ func New(key string) (Cipher, error) {
 func (u Cipher) HasKey() bool { return u.block != nil }
 
 // Encrypt returns the text for the database. An empty URL stays empty.
-func (u Cipher) Encrypt(url image.Secret) (string, error) {
+func (u Cipher) Encrypt(url secret.Text) (string, error) {
 	//mutate:true registry/sqlstore.TestURLsAreStoredEncrypted
 	if u.block == nil || url == "" {
 		return url.Reveal(), nil
@@ -77,25 +77,25 @@ func fillNonZero(b []byte) error {
 
 // Decrypt returns the URL for a text. Texts with "://" are not encrypted. Those of another key stay as they are: no
 // store accepts them, and a write of the record does not change them.
-func (u Cipher) Decrypt(text string) image.Secret {
+func (u Cipher) Decrypt(text string) secret.Text {
 	if u.block == nil || strings.Contains(text, "://") {
-		return image.Secret(text)
+		return secret.Text(text)
 	}
 	b, err := base64.URLEncoding.DecodeString(text)
 	if err != nil || len(b) < 2*aes.BlockSize || len(b)%aes.BlockSize != 0 {
-		return image.Secret(text)
+		return secret.Text(text)
 	}
 	cipher.NewCBCDecrypter(u.block, b[:aes.BlockSize]).CryptBlocks(b[aes.BlockSize:], b[aes.BlockSize:])
 	b = b[aes.BlockSize:]
 	end := bytes.LastIndexByte(b, 0)
 	if end < 0 || !utf8.Valid(b[:end]) || !bytes.Contains(b[:end], []byte("://")) {
-		return image.Secret(text) // encrypted with another key
+		return secret.Text(text) // encrypted with another key
 	}
-	return image.Secret(b[:end])
+	return secret.Text(b[:end])
 }
 
 // IsEncrypted reports whether a URL is the text of one that Decrypt could not decrypt.
-func IsEncrypted(url image.Secret) bool {
+func IsEncrypted(url secret.Text) bool {
 	b, err := base64.URLEncoding.DecodeString(url.Reveal())
 	return err == nil && len(b) >= 2*aes.BlockSize && len(b)%aes.BlockSize == 0
 }

@@ -164,7 +164,7 @@ func (s *Source) ListHoles(_ context.Context, image hostdisk.Image) (*holes.Map,
 	}
 	var r holes.Runs
 	n := uint32(0)
-	for part := range slices.Chunk(disk, hostdisk.BlockSize) {
+	for part := range slices.Chunk(disk, imageapi.BlockSize) {
 		r.Add(1, chunk.IsZero(part))
 		n++
 	}
@@ -181,15 +181,15 @@ func (s *Source) ReadBlocks(ctx context.Context, image hostdisk.Image, blocks []
 		return err
 	}
 	if s.IsFast {
-		link.Measure(hostdisk.BlockSize, 0)
+		link.Measure(imageapi.BlockSize, 0)
 	}
 	for _, b := range blocks {
 		disk, err := s.disk(image.ID)
 		if err != nil {
 			return err
 		}
-		first := int(b) * hostdisk.BlockSize
-		data := slices.Clone(disk[first:min(first+hostdisk.BlockSize, len(disk))])
+		first := int(b) * imageapi.BlockSize
+		data := slices.Clone(disk[first:min(first+imageapi.BlockSize, len(disk))])
 		if s.Each != nil {
 			if err := s.Each(b); err != nil {
 				return err
