@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"cmp"
 	"encoding/json/v2"
 	"fmt"
 	"io"
@@ -15,6 +14,7 @@ import (
 	"sync"
 	"testing"
 
+	"glimpse/bench/fakekeystone"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/swap"
@@ -37,33 +37,18 @@ type testRegion struct {
 	intercept func(http.ResponseWriter, *http.Request) (isAnswered bool)
 }
 
-func serveTokens(w http.ResponseWriter, r *http.Request) {
-	var login struct {
-		Auth struct {
-			Identity struct {
-				Password struct{ User struct{ Name string } }
-			}
-		}
-	}
-	_ = json.UnmarshalRead(r.Body, &login, json.MatchCaseInsensitiveNames(true)) // a validation has no body
-	user := cmp.Or(r.Header.Get("X-Subject-Token"), login.Auth.Identity.Password.User.Name)
-	roles := `{"name": "member"}, {"name": "reader"}`
+func describeUser(_ *http.Request, user string) (fakekeystone.Token, int) {
 	if strings.HasPrefix(user, "admin") {
-		roles += `, {"name": "admin"}`
+		return fakekeystone.Member(user, "member", "reader", "admin"), 0
 	}
-	w.Header().Set("X-Subject-Token", user)
-	w.Header().Set("Content-Type", "application/json")
-	if r.Method == http.MethodPost {
-		w.WriteHeader(http.StatusCreated)
-	}
-	fmt.Fprintf(w, `{"token": {"expires_at": "2099-01-01T00:00:00Z", "user": {"id": %q}, "project": {"id": %[1]q},
-		"roles": [%s], "catalog": []}}`, user, roles)
+	return fakekeystone.Member(user, "member", "reader"), 0
 }
 
 // startRegionPair starts both regions with these settings. Those that begin with "to:" apply only to the target.
 func startRegionPair(t *testing.T, sets ...string) regionPair {
-	keystone := httptest.NewServer(http.HandlerFunc(serveTokens))
-	t.Cleanup(keystone.Close)
+	keystone := (&fakekeystone.Keystone{
+		Issue: func(l fakekeystone.Login) (string, int) { return l.User, 0 }, Describe: describeUser,
+	}).Start(t)
 	clouds := "clouds:\n"
 	start := func(name string) *testRegion {
 		own := []string{noStaleRecords, "auth.mode=keystone", "auth.keystone.password=x"}
@@ -72,7 +57,7 @@ func startRegionPair(t *testing.T, sets ...string) regionPair {
 				own = append(own, set)
 			}
 		}
-		r := &testRegion{testService: startTestNode(t, append(own, "auth.keystone.auth_url="+keystone.URL+"/v3")...)}
+		r := &testRegion{testService: startTestNode(t, append(own, "auth.keystone.auth_url="+keystone+"/v3")...)}
 		node, err := url.Parse(r.url)
 		testkit.Must(t, err)
 		proxy := &httputil.ReverseProxy{Rewrite: func(p *httputil.ProxyRequest) { p.SetURL(node) }}
@@ -89,7 +74,7 @@ func startRegionPair(t *testing.T, sets ...string) regionPair {
 		r.front = front.URL
 		for _, user := range []string{"admin", "admin2", "ann", "bob"} {
 			clouds += fmt.Sprintf("  %s-%s: {auth_type: v3password, image_endpoint_override: %q, auth: {auth_url: %q, "+
-				"username: %[2]s, password: x, project_id: %[2]s}}\n", name, user, r.front, keystone.URL)
+				"username: %[2]s, password: x, project_id: %[2]s}}\n", name, user, r.front, keystone)
 		}
 		return r
 	}

@@ -15,9 +15,9 @@ import (
 // Both balancers have the configuration of the manual, and check from the same address.
 func TestNodeAloneInZoneLeavesOnlyBalancerWithOtherNodes(t *testing.T) {
 	t.Parallel()
-	down, keystone := startFailingKeystone(t)
+	keystone, auth := startKeystone(t)
 	cloud := newFarCloud(t)
-	n, witness := cloud.start("x", []string{"x"}, keystone...), cloud.start("y", []string{"y"})
+	n, witness := cloud.start("x", []string{"x"}, auth...), cloud.start("y", []string{"y"})
 	hasNote := func(text string) bool {
 		return strings.Contains(fmt.Sprint(n.forDoctor(nil).Examine(t.Context()).Notes), text)
 	}
@@ -46,7 +46,7 @@ func TestNodeAloneInZoneLeavesOnlyBalancerWithOtherNodes(t *testing.T) {
 		return count
 	}
 	testkit.WaitUntil(t, "the note ends", func() bool { return !hasNote("step aside") })
-	down.Store(true)
+	keystone.FailWith(http.StatusBadGateway)
 	witness.waitFor("ops/status.json", 200, "has stepped aside, because it can't use Keystone")
 	if n.aside.leavesBalancer(0) || n.aside.leavesBalancer(-1) || n.aside.check() {
 		t.Fatal("the node leaves a balancer that may have no other node")

@@ -14,34 +14,25 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/fakekeystone"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/ops/diagnosis"
 	"glimpse/cmd/glimpse/ops/status"
 )
 
-// startFailingKeystone returns a switch for the failure, and the settings for a node.
-func startFailingKeystone(t *testing.T) (*atomic.Bool, []string) {
-	var down atomic.Bool
-	keystone := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("X-Subject-Token", "token")
-		if down.Load() {
-			w.WriteHeader(http.StatusBadGateway)
-		} else if r.Method == http.MethodPost {
-			w.WriteHeader(http.StatusCreated)
-		}
-		w.Write([]byte(`{"token": {"expires_at": "2100-01-01T00:00:00Z", "user": {"id": "u"}}}`))
-	}))
-	t.Cleanup(keystone.Close)
-	return &down, withKeystone(keystone.URL)
+// startKeystone returns a Keystone that accepts all tokens, and the settings for a node.
+func startKeystone(t *testing.T) (*fakekeystone.Keystone, []string) {
+	k := &fakekeystone.Keystone{}
+	return k, withKeystone(k.Start(t))
 }
 
 // No client sends a request, so the nodes notice each change by their own probes.
 func TestBrokenNodeStepsAsideWhileItHasAWitness(t *testing.T) {
 	t.Parallel()
-	down, keystone := startFailingKeystone(t)
+	keystone, auth := startKeystone(t)
 	cloud, disabled := newFarCloud(t), filepath.Join(t.TempDir(), "disabled")
 	witness := cloud.start("x", []string{"x"}, "api.disable_by_file_path="+disabled)
-	n := cloud.start("x", []string{"x"}, keystone...)
+	n := cloud.start("x", []string{"x"}, auth...)
 	cloud.start("y", []string{"y"})
 	n.waitFor("ops/readyz", 200, "ready")
 	if got, _ := n.possibleWitnesses(); len(got) != 1 {
@@ -49,7 +40,7 @@ func TestBrokenNodeStepsAsideWhileItHasAWitness(t *testing.T) {
 	}
 
 	const check = "/healthcheck?cluster"
-	down.Store(true)
+	keystone.FailWith(http.StatusBadGateway)
 	n.waitFor(check, 503, "STEPPED ASIDE")
 	n.waitFor("/healthcheck", 200, "OK")
 	n.waitFor("ops/readyz", 200, "ready")
@@ -60,7 +51,7 @@ func TestBrokenNodeStepsAsideWhileItHasAWitness(t *testing.T) {
 	n.waitFor(check, 200, "OK")
 	testkit.Must(t, os.Remove(disabled))
 	n.waitFor(check, 503, "STEPPED ASIDE")
-	down.Store(false)
+	keystone.FailWith(0)
 	n.waitFor(check, 200, "OK")
 }
 
@@ -101,13 +92,13 @@ func TestNodeThatHasSteppedAsideIsNoTarget(t *testing.T) {
 // The two broken nodes may be the racks of one site, with a balancer of their own.
 func TestBrokenNodesOfSeveralZonesLeaveOneServerInBalancer(t *testing.T) {
 	t.Parallel()
-	down, keystone := startFailingKeystone(t)
+	keystone, auth := startKeystone(t)
 	cloud := newFarCloud(t)
-	n, second := cloud.start("a", []string{"a"}, keystone...), cloud.start("b", []string{"b"}, keystone...)
+	n, second := cloud.start("a", []string{"a"}, auth...), cloud.start("b", []string{"b"}, auth...)
 	for _, zone := range []string{"x", "y"} {
 		cloud.start(zone, []string{zone})
 	}
-	down.Store(true)
+	keystone.FailWith(http.StatusBadGateway)
 	testkit.WaitUntil(t, "the node leaves a balancer with two other servers", func() bool {
 		n.aside.check()
 		second.aside.check()

@@ -1,9 +1,7 @@
 package node
 
 import (
-	"io"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -28,22 +26,13 @@ func TestNodeWithoutDatabaseIsNoTarget(t *testing.T) {
 // No client asks the nodes, so they must notice the outage and its end by themselves.
 func TestNodeWithoutKeystoneIsNoTarget(t *testing.T) {
 	t.Parallel()
-	var down atomic.Bool
-	keystone := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("X-Subject-Token", "token")
-		if down.Load() {
-			w.WriteHeader(http.StatusBadGateway)
-		} else if r.Method == http.MethodPost {
-			w.WriteHeader(http.StatusCreated)
-		}
-		io.WriteString(w, `{"token": {"expires_at": "2100-01-01T00:00:00Z", "user": {"id": "u"}}}`)
-	}))
-	t.Cleanup(keystone.Close)
-	central := startNode(t, discardLog(), slices.Concat(withKeystone(keystone.URL), redirectLocalClients)...)
+	keystone, auth := startKeystone(t)
+	central := startNode(t, discardLog(), slices.Concat(auth, redirectLocalClients)...)
 	front := startNode(t, discardLog(), append([]string{"registry.url=" + central.user().url}, redirectLocalClients...)...)
 	front.user().send("GET", "/glimpse/v1/nodes", "") // this node learns the address of Keystone
-	for _, isDown := range []bool{false, true, false} {
-		down.Store(isDown)
+	for _, failure := range []int{0, http.StatusBadGateway, 0} {
+		keystone.FailWith(failure)
+		isDown := failure != 0
 		for _, n := range []*testNode{central, front} {
 			testkit.WaitUntil(t, "the offer follows Keystone", func() bool { return (n.offerDownloads().Auth == "") == isDown })
 			if isDown {

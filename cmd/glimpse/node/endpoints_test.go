@@ -3,7 +3,6 @@ package node
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"os"
@@ -14,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/fakekeystone"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/ops/diagnosis"
 )
@@ -41,17 +41,13 @@ func newEntrance(c *clinic) *entrance {
 		httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: n.api.Addr().String()}).ServeHTTP(w, r)
 	})
 	e.listed.Store(e.url)
-	keystone := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("X-Subject-Token", "token")
-		if r.Method == http.MethodPost {
-			w.WriteHeader(http.StatusCreated)
-		}
-		fmt.Fprintf(w, `{"token": {"expires_at": "2100-01-01T00:00:00Z", "user": {"id": "u"},
-			"roles": [{"name": "service"}],
-			"catalog": [{"type": "image", "endpoints": [{"interface": "public", "url": %q}]}]}}`, e.listed.Load())
-	}))
-	c.t.Cleanup(keystone.Close)
-	e.keystone = withKeystone(keystone.URL)
+	keystone := fakekeystone.Keystone{Describe: func(*http.Request, string) (fakekeystone.Token, int) {
+		token := fakekeystone.Member("u", "service")
+		endpoint := fakekeystone.Endpoint("", "public", e.listed.Load().(string))
+		token["catalog"] = []any{fakekeystone.Service("image", "glance", endpoint)}
+		return token, 0
+	}}
+	e.keystone = withKeystone(keystone.Start(c.t))
 	return e
 }
 

@@ -8,11 +8,9 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -163,26 +161,14 @@ func TestDisableFileTakesNodeOutOfService(t *testing.T) {
 }
 
 func TestWrongKeystonePasswordMakesNodeUnready(t *testing.T) {
-	var accept atomic.Bool
-	keystone := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch {
-		case !accept.Load():
-			w.WriteHeader(http.StatusUnauthorized)
-		case r.Method == http.MethodPost:
-			w.Header().Set("X-Subject-Token", "token")
-			w.WriteHeader(http.StatusCreated)
-			io.WriteString(w, `{"token": {"expires_at": "2100-01-01T00:00:00Z"}}`)
-		default:
-			io.WriteString(w, `{"token": {"expires_at": "2100-01-01T00:00:00Z", "user": {"id": "u"}}}`)
-		}
-	}))
-	defer keystone.Close()
-	n := startNode(t, discardLog(), "auth.mode=keystone", "auth.keystone.auth_url="+keystone.URL, "auth.keystone.password=wrong")
+	keystone, auth := startKeystone(t)
+	keystone.FailWith(http.StatusUnauthorized)
+	n := startNode(t, discardLog(), auth...)
 	n.waitFor("ops/readyz", 503, "check auth.keystone.username, password")
 	if code, body := n.get("/healthcheck"); code != 200 {
 		t.Errorf("/healthcheck answers %d %s: the platform would restart the node for ever", code, body)
 	}
-	accept.Store(true)
+	keystone.FailWith(0)
 	n.health.keystone.SetCredentials(n.config.Auth.Keystone) // as a reload does
 	n.waitFor("ops/readyz", 200, "ready")
 }

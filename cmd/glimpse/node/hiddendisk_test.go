@@ -1,36 +1,32 @@
 package node
 
 import (
-	"cmp"
 	"crypto/sha1"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"path"
 	"strings"
 	"testing"
 
+	"glimpse/bench/fakekeystone"
 	"glimpse/bench/testkit"
 )
 
-// acceptAnyToken is a Keystone whose tokens have the form USER.ROLE. Each user has its own project.
-func acceptAnyToken(w http.ResponseWriter, r *http.Request) {
-	token := cmp.Or(r.Header.Get("X-Subject-Token"), "glance.service")
-	user, role, _ := strings.Cut(token, ".")
-	w.Header().Set("X-Subject-Token", token)
-	w.Header().Set("Content-Type", "application/json")
-	if r.Method == http.MethodPost {
-		w.WriteHeader(http.StatusCreated)
+// startKeystoneOfRoles starts a Keystone whose tokens have the form USER.ROLE. Each user has its own project.
+func startKeystoneOfRoles(t *testing.T) (url string) {
+	keystone := fakekeystone.Keystone{
+		Issue: func(fakekeystone.Login) (string, int) { return "glance.service", 0 },
+		Describe: func(_ *http.Request, token string) (fakekeystone.Token, int) {
+			user, role, _ := strings.Cut(token, ".")
+			return fakekeystone.Member(user, role, "member", "reader"), 0
+		},
 	}
-	fmt.Fprintf(w, `{"token": {"expires_at": "2099-01-01T00:00:00.000000Z", "user": {"id": %q},
-		"project": {"id": %[1]q}, "roles": [{"name": %q}, {"name": "member"}, {"name": "reader"}]}}`, user, role)
+	return keystone.Start(t)
 }
 
 // A node in front can't tell a hidden image from a deleted one, but it knows the users who hold the image.
 func TestNodeInFrontGivesHiddenImageOnlyToItsHolder(t *testing.T) {
-	keystone := httptest.NewServer(http.HandlerFunc(acceptAnyToken))
-	t.Cleanup(keystone.Close)
-	auth := withKeystone(keystone.URL + "/v3")
+	auth := withKeystone(startKeystoneOfRoles(t) + "/v3")
 	central := startNode(t, discardLog(), auth...).user().with("X-Auth-Token", "owner.admin")
 	img := central.upload(`"visibility": "public"`, "data")
 	auth = append(auth, "registry.url="+central.url, "registry.max_staleness=1h")

@@ -11,9 +11,9 @@ import (
 // push and replicate pass the load balancer, and would upload to the broken node.
 func TestNodeListOmitsNodeThatHasSteppedAside(t *testing.T) {
 	t.Parallel()
-	down, keystone := startFailingKeystone(t)
+	keystone, auth := startKeystone(t)
 	cloud := newFarCloud(t)
-	witness, n := cloud.start("x", []string{"x"}), cloud.start("x", []string{"x"}, keystone...)
+	witness, n := cloud.start("x", []string{"x"}), cloud.start("x", []string{"x"}, auth...)
 	expect := func(isAside bool) {
 		t.Helper()
 		testkit.Eventually(t, func() (bool, string) {
@@ -31,8 +31,8 @@ func TestNodeListOmitsNodeThatHasSteppedAside(t *testing.T) {
 		}
 	}
 	expect(false)
-	down.Store(true)
+	keystone.FailWith(http.StatusBadGateway)
 	expect(true)
-	down.Store(false)
+	keystone.FailWith(0)
 	expect(false)
 }

@@ -3,7 +3,6 @@
 package compat
 
 import (
-	"encoding/json"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -17,6 +16,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"glimpse/bench/fakekeystone"
 )
 
 // cloud notes who receives which credentials, which a real Keystone does not tell. Its servers are:
@@ -44,11 +45,9 @@ func startCloud(t *testing.T, node, files string) *cloud {
 	for _, name := range []string{"PRODUCTION", "STAGING", "SECURE"} {
 		mux := http.NewServeMux()
 		s := httptest.NewUnstartedServer(mux)
-		mux.HandleFunc("GET /identity/{$}", func(w http.ResponseWriter, _ *http.Request) {
-			fmt.Fprintf(w, `{"versions": {"values": [{"id": "v3.14", "status": "stable", "links": [{"rel": "self", "href": %q}]}]}}`,
-				s.URL+"/identity/v3/")
-		})
-		mux.HandleFunc("/identity/v3/auth/tokens", func(w http.ResponseWriter, r *http.Request) { c.issueToken(w, r, name, s.URL) })
+		keystone := c.newKeystone(name)
+		mux.Handle("GET /identity/{$}", keystone)
+		mux.Handle("/identity/v3/auth/tokens", keystone)
 		mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 			parts := append(strings.SplitN(r.URL.Path, "/", 4), "", "")
 			endpoint := strings.Join(parts[:3], "/")
@@ -67,31 +66,34 @@ func startCloud(t *testing.T, node, files string) *cloud {
 	return c
 }
 
-func (c *cloud) issueToken(w http.ResponseWriter, r *http.Request, name, base string) {
-	var body struct{ Auth any }
-	_ = json.NewDecoder(r.Body).Decode(&body) // an invalid body is noted as <nil>
-	login := strings.ReplaceAll(fmt.Sprint(body.Auth), "map[", "[")
-	status := http.StatusCreated
-	if r.Method == http.MethodGet { // a client asks for the catalog of its token
-		login, status = r.Header.Get("X-Subject-Token"), http.StatusOK
-	}
-	c.note("to " + name + " the login " + login)
-	w.Header().Set("Content-Type", jsonMedia)
-	if strings.Contains(login, "wrong") {
-		http.Error(w, "{}", http.StatusUnauthorized)
-		return
-	}
-	var endpoints []string
-	for _, region := range []string{"one", "two"} {
-		for _, kind := range []string{"public", "internal", "admin"} {
-			const form = `{"region_id": %q, "region": %[1]q, "interface": %q, "url": "%s/%[1]s/%[2]s"}`
-			endpoints = append(endpoints, fmt.Sprintf(form, region, kind, base))
+func (c *cloud) newKeystone(name string) *fakekeystone.Keystone {
+	check := func(login string) (refusal int) {
+		c.note("to " + name + " the login " + login)
+		if strings.Contains(login, "wrong") {
+			return http.StatusUnauthorized
 		}
+		return 0
 	}
-	w.Header().Set("X-Subject-Token", "of "+name)
-	w.WriteHeader(status)
-	fmt.Fprintf(w, `{"token": {"expires_at": "2100-01-01T00:00:00.000000Z", "user": {"id": "u"}, "project": {"id": "p"},
-		"catalog": [{"type": "image", "name": "glance", "endpoints": [%s]}]}}`, strings.Join(endpoints, ", "))
+	issue := func(l fakekeystone.Login) (string, int) {
+		return "of " + name, check(strings.ReplaceAll(fmt.Sprint(l.Auth), "map[", "["))
+	}
+	describe := func(r *http.Request, token string) (content fakekeystone.Token, refusal int) {
+		if r.Method == http.MethodGet { // a client asks for the catalog of its token
+			refusal = check(token)
+		}
+		var endpoints []any
+		for _, region := range []string{"one", "two"} {
+			for _, kind := range []string{"public", "internal", "admin"} {
+				at := fakekeystone.Origin(r) + "/" + region + "/" + kind
+				endpoints = append(endpoints, fakekeystone.Endpoint(region, kind, at))
+			}
+		}
+		return fakekeystone.Token{
+			"user": map[string]string{"id": "u"}, "project": map[string]string{"id": "p"},
+			"catalog": []any{fakekeystone.Service("image", "glance", endpoints...)},
+		}, refusal
+	}
+	return &fakekeystone.Keystone{Issue: issue, Describe: describe}
 }
 
 func (c *cloud) note(request string) {

@@ -1,10 +1,7 @@
 package identity
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
-	"io"
 	"log/slog"
 	"maps"
 	"net/http"
@@ -14,33 +11,35 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/fakekeystone"
 	"glimpse/bench/testkit"
 )
 
-// fakeKeystone implements the login and the validation of Keystone.
+// fakeKeystone checks the password and the token of the service user, and knows only the tokens that a test adds.
 type fakeKeystone struct {
 	*httptest.Server
+	protocol fakekeystone.Keystone
+
 	mu           sync.Mutex
-	tokens       map[string]map[string]any // the field "token" of the response, by token
-	serviceToken string                    // current token of the service user
-	logins       int
+	tokens       map[string]fakekeystone.Token
+	serviceToken string // current token of the service user
 	validations  []*http.Request
 	handler      http.HandlerFunc // handles validations if not nil
 	password     string
-	lastLogin    string // body of the last login
+	lastLogin    string
 	catalog      []any  // catalog in the response to a login
 	pathPrefix   string // path before /v3 for validations
 }
 
 func newFakeKeystone(t *testing.T) *fakeKeystone {
-	f := &fakeKeystone{tokens: map[string]map[string]any{}, password: "pa55word"}
+	f := &fakeKeystone{tokens: map[string]fakekeystone.Token{}, password: "pa55word"}
+	f.protocol = fakekeystone.Keystone{Issue: f.issue, Describe: f.describe, EchoLogins: true}
 	f.Server = httptest.NewServer(f)
 	t.Cleanup(f.Close)
 	return f
 }
 
 func (f *fakeKeystone) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	body, _ := io.ReadAll(r.Body)
 	f.mu.Lock()
 	instead := f.handler
 	f.mu.Unlock()
@@ -48,43 +47,44 @@ func (f *fakeKeystone) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		instead(w, r)
 		return
 	}
+	f.protocol.ServeHTTP(w, r)
+}
+
+func (f *fakeKeystone) issue(l fakekeystone.Login) (string, int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.lastLogin = l.Text
+	switch {
+	case l.Request.URL.Path != "/v3/auth/tokens":
+		return "", http.StatusTeapot
+	case !strings.Contains(l.Text, f.password):
+		return "", http.StatusUnauthorized
+	}
+	f.serviceToken = fmt.Sprint("service-", l.Number)
+	return f.serviceToken, 0
+}
+
+func (f *fakeKeystone) describe(r *http.Request, token string) (fakekeystone.Token, int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
-	case r.Method == http.MethodPost && r.URL.Path == "/v3/auth/tokens":
-		f.logins++
-		f.lastLogin = string(body)
-		if !bytes.Contains(body, []byte(f.password)) {
-			w.WriteHeader(http.StatusUnauthorized)
-			fmt.Fprintf(w, `{"error": {"message": "you sent %s"}}`, strings.ReplaceAll(string(body), `"`, "'"))
-			return
-		}
-		f.serviceToken = fmt.Sprint("service-", f.logins)
-		w.Header().Set("X-Subject-Token", f.serviceToken)
-		w.WriteHeader(http.StatusCreated)
-		json.NewEncoder(w).Encode(map[string]any{"token": map[string]any{"expires_at": "2100-01-01T00:00:00.000000Z", "catalog": f.catalog}})
+	case r.Method == http.MethodPost:
+		return fakekeystone.Token{"catalog": f.catalog}, 0
 	case r.URL.Path != f.pathPrefix+"/v3/auth/tokens":
-		w.WriteHeader(http.StatusTeapot)
+		return nil, http.StatusTeapot
 	case r.Header.Get("X-Auth-Token") != f.serviceToken || f.serviceToken == "":
-		w.WriteHeader(http.StatusUnauthorized)
-	default:
-		f.validations = append(f.validations, r)
-		f.respond(w, r)
+		return nil, http.StatusUnauthorized
 	}
-}
-
-func (f *fakeKeystone) respond(w http.ResponseWriter, r *http.Request) {
-	tok, ok := f.tokens[r.Header.Get("X-Subject-Token")]
+	f.validations = append(f.validations, r)
+	content, ok := f.tokens[token]
 	if ok && r.URL.Query().Get("allow_expired") == "" {
-		at, _ := time.Parse(time.RFC3339Nano, tok["expires_at"].(string))
+		at, _ := time.Parse(time.RFC3339Nano, content["expires_at"].(string))
 		ok = at.After(time.Now())
 	}
 	if !ok {
-		w.WriteHeader(http.StatusNotFound)
-		io.WriteString(w, `{"error":{"code":404,"message":"Could not recognize Fernet token","title":"Not Found"}}`)
-		return
+		return nil, http.StatusNotFound
 	}
-	json.NewEncoder(w).Encode(map[string]any{"token": tok})
+	return content, 0
 }
 
 func (f *fakeKeystone) addToken(token string, life time.Duration, more map[string]any, roles ...string) {

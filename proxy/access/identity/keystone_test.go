@@ -63,7 +63,7 @@ func TestMalformedTokenIsRefusedWithoutValidation(t *testing.T) {
 		_, err := authenticate(t, k, Request{Token: tok})
 		checkKind(t, err, image.Unauthenticated)
 	}
-	if f.validationCount() != 0 || f.logins != 0 {
+	if f.validationCount() != 0 || f.protocol.Logins() != 0 {
 		t.Errorf("%d validations", f.validationCount())
 	}
 	if got := k.Challenge(); got != `Keystone uri="`+f.URL+`"` {
@@ -166,8 +166,8 @@ func TestServiceUserLogsInAgainAfterTokenRevocation(t *testing.T) {
 	_, err := authenticate(t, k, Request{Token: "unknown"})
 	checkKind(t, err, image.Unauthenticated) // the new login does not change the result of the validation
 	f.addToken("b", time.Hour, nil, "member")
-	if _, err := authenticate(t, k, Request{Token: "b"}); err != nil || f.logins != 2 {
-		t.Errorf("%v after %d logins", err, f.logins)
+	if _, err := authenticate(t, k, Request{Token: "b"}); err != nil || f.protocol.Logins() != 2 {
+		t.Errorf("%v after %d logins", err, f.protocol.Logins())
 	}
 }
 

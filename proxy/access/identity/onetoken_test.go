@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/fakekeystone"
 	"glimpse/registry/base/pause"
 	"glimpse/registry/image"
 )
@@ -24,12 +25,8 @@ type tokenFault struct {
 
 func (f tokenFault) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
-	if r.Method == http.MethodPost {
-		w.Header().Set("X-Subject-Token", "own")
-		w.WriteHeader(http.StatusCreated)
-	}
 	if !strings.HasPrefix(r.Header.Get("X-Subject-Token"), "bad") {
-		io.WriteString(w, `{"token":{"expires_at":"2100-01-01T00:00:00Z","user":{"id":"u"}}}`)
+		new(fakekeystone.Keystone).ServeHTTP(w, r)
 		return w.Result(), nil
 	}
 	if err := pause.For(r.Context(), f.delay); err != nil {

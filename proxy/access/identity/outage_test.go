@@ -99,10 +99,7 @@ func TestConcurrentRequestsShareOneValidation(t *testing.T) {
 	f.setHandler(func(w http.ResponseWriter, r *http.Request) {
 		once.Do(func() { close(entered) })
 		<-release
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		f.validations = append(f.validations, r)
-		f.respond(w, r)
+		f.protocol.ServeHTTP(w, r)
 	})
 	left := make(chan error)
 	go func() {
@@ -138,8 +135,8 @@ func TestRefusedLoginIsNotRepeatedForEachRequest(t *testing.T) {
 		_, err := authenticate(t, k, Request{Token: fmt.Sprint("tok", i)})
 		checkKind(t, err, image.Unavailable)
 	}
-	if f.logins > 5 {
-		t.Errorf("%d logins", f.logins)
+	if f.protocol.Logins() > 5 {
+		t.Errorf("%d logins", f.protocol.Logins())
 	}
 }
 

@@ -10,34 +10,28 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/fakekeystone"
 	"glimpse/proxy/access/identity"
 )
 
-// fakeKeystone has one limit for its Image service.
-type fakeKeystone struct {
+// keystoneWithLimit has one limit for its Image service.
+type keystoneWithLimit struct {
+	tokens   fakekeystone.Keystone
 	service  atomic.Value // id of the Image service
 	away     atomic.Bool  // it answers with 500
 	requests atomic.Int64 // requests for limits
-	refuses  atomic.Bool  // it refuses logins
-	logins   atomic.Int64
 }
 
 // start returns a client.
-func (f *fakeKeystone) start(t *testing.T) *Keystone {
+func (f *keystoneWithLimit) start(t *testing.T) *Keystone {
 	t.Helper()
 	f.service.Store("s1")
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		answer := ""
 		switch {
 		case strings.HasSuffix(r.URL.Path, "/auth/tokens"):
-			f.logins.Add(1)
-			if f.refuses.Load() {
-				w.WriteHeader(http.StatusUnauthorized)
-				return
-			}
-			w.Header().Set("X-Subject-Token", "t")
-			w.WriteHeader(http.StatusCreated)
-			answer = `{"token": {}}`
+			f.tokens.ServeHTTP(w, r)
+			return
 		case strings.HasSuffix(r.URL.Path, "/endpoints/e"):
 			answer = fmt.Sprintf(`{"endpoint": {"service_id": %q}}`, f.service.Load())
 		default:
@@ -76,25 +70,25 @@ func expectLimits(t *testing.T, k *Keystone, want Limits) {
 }
 
 func TestRefusedPasswordIsNotRepeatedForEachRequest(t *testing.T) {
-	var f fakeKeystone
+	var f keystoneWithLimit
 	k := f.start(t)
-	f.refuses.Store(true)
+	f.tokens.FailWith(http.StatusUnauthorized)
 	for range 5 {
 		if _, err := k.Limits(t.Context(), "a"); err == nil {
 			t.Fatal("there are limits without a login")
 		}
 	}
-	if n := f.logins.Load(); n != 1 {
+	if n := f.tokens.Logins(); n != 1 {
 		t.Errorf("%d refused logins", n)
 	}
-	f.refuses.Store(false)
+	f.tokens.FailWith(0)
 	k.SetCredentials(k.config)
 	expectLimits(t, k, Limits{CountTotal: 7})
 }
 
 // A Keystone that hangs would otherwise delay every project for 10 seconds, again and again.
 func TestKnownLimitsApplyAtOnceWhileKeystoneIsAway(t *testing.T) {
-	var f fakeKeystone
+	var f keystoneWithLimit
 	k := f.start(t)
 	expectLimits(t, k, Limits{CountTotal: 7})
 	f.away.Store(true)
@@ -107,7 +101,7 @@ func TestKnownLimitsApplyAtOnceWhileKeystoneIsAway(t *testing.T) {
 }
 
 func TestLimitsOfANewImageServiceAreFound(t *testing.T) {
-	var f fakeKeystone
+	var f keystoneWithLimit
 	k := f.start(t)
 	expectLimits(t, k, Limits{CountTotal: 7})
 	f.service.Store("s2")

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/fakekeystone"
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 )
@@ -50,19 +51,12 @@ func newFakeCloud(t *testing.T) *fakeCloud {
 }
 
 func serveFakeCloud(w http.ResponseWriter, r *http.Request) {
-	base := "http://" + r.Host
-	if r.TLS != nil {
-		base = "https://" + r.Host
-	}
+	base := fakekeystone.Origin(r)
 	w.Header().Set("Content-Type", "application/json")
 	path := strings.TrimRight(r.URL.Path, "/")
 	switch root, rest, _ := strings.Cut(path, "/v"); {
-	case strings.HasSuffix(path, "/v3/auth/tokens"):
-		issueFakeToken(w, r, base)
-	case strings.HasPrefix(path, "/identity") && rest == "":
-		fmt.Fprintf(w, `{"versions": {"values": [{"id": "v3.14", "status": "stable", "links": [{"rel": "self", "href": "%s/v3/"}]}]}}`, base+root)
-	case strings.HasPrefix(path, "/identity"):
-		fmt.Fprintf(w, `{"version": {"id": "v3.14", "status": "stable", "links": [{"rel": "self", "href": "%s/v3/"}]}}`, base+root)
+	case strings.HasSuffix(path, "/v3/auth/tokens") || strings.HasPrefix(path, "/identity"):
+		(&fakekeystone.Keystone{Issue: issueFakeToken, Describe: describeFakeToken}).ServeHTTP(w, r)
 	case strings.HasSuffix(path, "/healthcheck") && !strings.HasPrefix(path, "/glance"):
 		w.Header().Set("X-Glimpse-Node", "n")
 	case rest == "1/nodes" && !strings.HasPrefix(path, "/glance"):
@@ -80,38 +74,36 @@ func serveFakeCloud(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func issueFakeToken(w http.ResponseWriter, r *http.Request, base string) {
-	var body struct{ Auth map[string]any }
-	_ = json.NewDecoder(r.Body).Decode(&body)
-	login, _ := json.Marshal(body.Auth)
-	text := string(login)
+func issueFakeToken(l fakekeystone.Login) (string, int) {
 	// Keystone refuses users and projects without a domain, and a scope for an application credential.
-	names := strings.Count(text, `"name":"user`) + strings.Count(text, `"name":"project`)
-	if names > strings.Count(text, `"domain":`) || strings.Contains(text, "wrong") ||
-		strings.Contains(text, "application_credential") && body.Auth["scope"] != nil {
-		http.Error(w, "{}", http.StatusUnauthorized)
-		return
+	names := strings.Count(l.Text, `"name":"user`) + strings.Count(l.Text, `"name":"project`)
+	if names > strings.Count(l.Text, `"domain":`) || strings.Contains(l.Text, "wrong") ||
+		strings.Contains(l.Text, "application_credential") && l.Auth["scope"] != nil {
+		return "", http.StatusUnauthorized
 	}
+	return strings.TrimSuffix(l.Request.URL.Path, "/v3/auth/tokens") + strings.ReplaceAll(l.Text, `"`, ""), 0
+}
+
+func describeFakeToken(r *http.Request, _ string) (fakekeystone.Token, int) {
 	var services []any
 	for _, s := range [][3]string{{"image", "glance", ""}, {"image", "cache", "/cache"}, {"pictures", "other", "/pictures"}} {
 		var endpoints []any
 		for e := range strings.FieldsSeq("one/public one/internal one/admin two/public two/internal three/public split/public split/internal") {
 			region, name, _ := strings.Cut(e, "/")
-			url := base + s[2] + "/" + e
+			url := fakekeystone.Origin(r) + s[2] + "/" + e
 			if e == "split/internal" {
 				url = "http://127.0.0.1:1"
 			}
-			endpoints = append(endpoints, map[string]string{"id": e, "region": region, "region_id": region, "interface": name, "url": url})
+			endpoints = append(endpoints, fakekeystone.Endpoint(region, name, url))
 		}
-		services = append(services, map[string]any{"id": s[1], "type": s[0], "name": s[1], "endpoints": endpoints})
+		services = append(services, fakekeystone.Service(s[0], s[1], endpoints...))
 	}
-	w.Header().Set("X-Subject-Token", strings.TrimSuffix(r.URL.Path, "/v3/auth/tokens")+strings.ReplaceAll(text, `"`, ""))
-	w.WriteHeader(http.StatusCreated)
 	domain := map[string]string{"id": "d", "name": "d"}
-	_ = json.NewEncoder(w).Encode(map[string]any{"token": map[string]any{
-		"expires_at": "2100-01-01T00:00:00.000000Z", "catalog": services,
-		"user": map[string]any{"id": "u", "name": "u", "domain": domain}, "project": map[string]any{"id": "p", "name": "p", "domain": domain},
-	}})
+	return fakekeystone.Token{
+		"catalog": services,
+		"user":    map[string]any{"id": "u", "name": "u", "domain": domain},
+		"project": map[string]any{"id": "p", "name": "p", "domain": domain},
+	}, 0
 }
 
 // loginCase contains the files and the variables of a login. Their texts can contain the names of fakeCloud.

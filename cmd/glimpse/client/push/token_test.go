@@ -5,28 +5,21 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"glimpse/bench/fakekeystone"
 	"glimpse/cmd/glimpse/client/imageapi"
 )
 
 // startKeystone starts a server that issues the tokens 1, 2, and so on.
 func startKeystone(t *testing.T) {
 	t.Helper()
-	var n atomic.Int64
-	mux := http.NewServeMux()
-	mux.HandleFunc("POST /v3/auth/tokens", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("X-Subject-Token", fmt.Sprint(n.Add(1)))
-		w.WriteHeader(http.StatusCreated)
-		fmt.Fprint(w, `{"token": {"expires_at": "2100-01-01T00:00:00.000000Z", "catalog": []}}`)
-	})
-	k := httptest.NewServer(mux)
-	t.Cleanup(k.Close)
+	url := new(fakekeystone.Keystone).Start(t)
 	for name, v := range map[string]string{
-		"OS_AUTH_URL": k.URL + "/v3", "OS_USERNAME": "u", "OS_PASSWORD": "p", "OS_PROJECT_NAME": "x", "OS_USER_DOMAIN_NAME": "d", "OS_PROJECT_DOMAIN_NAME": "d",
+		"OS_AUTH_URL": url + "/v3", "OS_USERNAME": "u", "OS_PASSWORD": "p", "OS_PROJECT_NAME": "x",
+		"OS_USER_DOMAIN_NAME": "d", "OS_PROJECT_DOMAIN_NAME": "d",
 	} {
 		t.Setenv(name, v)
 	}

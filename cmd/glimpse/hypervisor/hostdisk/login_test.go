@@ -3,7 +3,6 @@ package hostdisk_test
 import (
 	"context"
 	"errors"
-	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -15,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/fakekeystone"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/hypervisor/hostdisk"
@@ -149,18 +149,18 @@ func TestLoginsAreRareDuringOutage(t *testing.T) {
 }
 
 func TestBusyKeystoneGetsFewLogins(t *testing.T) {
-	var logins atomic.Int32
+	keystone := fakekeystone.Keystone{Issue: func(l fakekeystone.Login) (string, int) {
+		if l.Number > 1 {
+			return "", http.StatusTooManyRequests
+		}
+		return "expired", 0
+	}}
 	cloud := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.Header.Get("X-Auth-Token") == "expired":
 			w.WriteHeader(http.StatusUnauthorized)
-		case r.URL.Path != "/v3/auth/tokens":
-		case logins.Add(1) > 1:
-			w.WriteHeader(http.StatusTooManyRequests)
-		default:
-			w.Header().Set("X-Subject-Token", "expired")
-			w.WriteHeader(http.StatusCreated)
-			_, _ = io.WriteString(w, `{"token": {"catalog": []}}`)
+		case r.URL.Path == "/v3/auth/tokens":
+			keystone.ServeHTTP(w, r)
 		}
 	}))
 	t.Cleanup(cloud.Close)
@@ -178,7 +178,7 @@ func TestBusyKeystoneGetsFewLogins(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n := logins.Load(); n > requests/4 {
+	if n := keystone.Logins(); n > requests/4 {
 		t.Errorf("%d logins", n)
 	}
 }
