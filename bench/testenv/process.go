@@ -1,9 +1,11 @@
 package testenv
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -11,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -167,7 +170,7 @@ func Run(t testing.TB, env []string, name string, args ...string) string {
 	return out
 }
 
-// TryRun runs a command for up to Limit and returns its standard output.
+// TryRun runs a command and returns its standard output. It ends after Limit, also if a child keeps the output open.
 func TryRun(t testing.TB, env []string, name string, args ...string) (string, error) {
 	t.Helper()
 	needProgram(t, name)
@@ -192,9 +195,31 @@ func runProgram(ctx context.Context, env []string, name string, args ...string) 
 	cmd := exec.CommandContext(ctx, bin, args...)
 	cmd.Env = append(Environ(), env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // the program may wait for a long time
-	out, err := cmd.Output()
-	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) {
-		err = fmt.Errorf("%s %.500s: %w: %s%s", name, strings.Join(args, " "), err, out, exit.Stderr) // bench/boot.go has 100 KB of arguments
+	out, text, err := collectOutput(ctx, cmd)
+	if err != nil { // bench/boot.go has 100 KB of arguments
+		err = fmt.Errorf("%s %.500s: %w: %s%s", name, strings.Join(args, " "), err, out, text)
 	}
 	return string(out), err
+}
+
+// collectOutput runs a command, and reads its output until all children have closed the pipes, or until ctx ends.
+// The end of ctx kills only the command itself. cmd.WaitDelay would also cut off the children of a successful command.
+func collectOutput(ctx context.Context, cmd *exec.Cmd) (stdout, stderr []byte, err error) {
+	outPipe, outErr := cmd.StdoutPipe()
+	errPipe, errErr := cmd.StderrPipe()
+	if err := errors.Join(outErr, errErr); err != nil {
+		return nil, nil, err
+	}
+	if err := cmd.Start(); err != nil {
+		return nil, nil, err
+	}
+	defer context.AfterFunc(ctx, func() { _, _ = outPipe.Close(), errPipe.Close() })()
+	var reader sync.WaitGroup
+	reader.Go(func() { stderr, errErr = io.ReadAll(errPipe) })
+	stdout, outErr = io.ReadAll(outPipe)
+	reader.Wait()
+	if err = cmd.Wait(); outErr != nil || errErr != nil {
+		err = errors.Join(err, ctx.Err(), cmp.Or(outErr, errErr))
+	}
+	return stdout, stderr, err
 }
