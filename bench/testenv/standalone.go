@@ -111,6 +111,9 @@ func (s *Standalone) Log(args ...any) {
 	fmt.Fprintln(s.out, strings.TrimSuffix(fmt.Sprintln(args...), "\n"))
 }
 
+// Logf prints a line.
+func (s *Standalone) Logf(format string, args ...any) { s.Log(fmt.Sprintf(format, args...)) }
+
 // Fatal ends fn with an error.
 func (s *Standalone) Fatal(args ...any) { panic(abortError{error: errors.New(fmt.Sprint(args...))}) }
 

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"glimpse/bench/testkit"
 )
 
 // Link contains the properties of the connections between sites.
@@ -36,6 +38,7 @@ type WAN struct {
 
 	mu           sync.Mutex
 	link         Link
+	losses       *rand.Rand
 	disconnected map[string]bool
 	blocked      map[string]bool // sites that accept no connections from other sites
 
@@ -52,6 +55,7 @@ func NewWAN(t testing.TB, sites ...string) *WAN {
 	}
 	NeedFile(t, "/dev/net/tun")
 	w := &WAN{t: t, done: make(chan struct{}), disconnected: map[string]bool{}, blocked: map[string]bool{}}
+	w.losses = testkit.Rand(t)
 	t.Cleanup(w.close)
 	for i, name := range sites {
 		w.sites = append(w.sites, w.newSite(name, netip.AddrFrom4([4]byte{10, 213, 0, byte(i + 1)})))
@@ -167,7 +171,7 @@ func (w *WAN) schedule(from *Site, p *pipe, b []byte) (at time.Time, ok bool) {
 	case w.blocked[p.to.Name] && opensConnection(b), w.blocked[from.Name] && b[9] == udp:
 		w.Refused.Add(1)
 		return at, false
-	case rand.Float64() < l.Loss:
+	case w.losses.Float64() < l.Loss:
 		w.Lost.Add(1)
 		return at, false
 	case l.Rate == 0:

@@ -1,7 +1,6 @@
 package fetch
 
 import (
-	"crypto/rand"
 	"fmt"
 	"io"
 	"net/http"
@@ -14,6 +13,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"glimpse/bench/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -29,8 +30,7 @@ type fileServer struct {
 
 func serve(t *testing.T, size int, answer func(s *fileServer, w http.ResponseWriter, r *http.Request, request int)) *fileServer {
 	t.Helper()
-	s := &fileServer{data: make([]byte, size), answer: answer}
-	_, _ = rand.Read(s.data)
+	s := &fileServer{data: testkit.DataBytes(t, size), answer: answer}
 	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.mu.Lock()
 		s.headers = append(s.headers, r.Header.Clone())
