@@ -99,9 +99,25 @@ func (n *node) waitUntilCached(id string) {
 	testkit.WaitUntil(n.t, "the image is cached", func() bool { return n.cacheState().has(id) })
 }
 
+// delayedQueue hands out no job until mayClaim is closed.
+type delayedQueue struct {
+	registry.ImageCaches
+	mayClaim chan struct{}
+}
+
+func (q delayedQueue) ClaimCacheJob(ctx context.Context, zone string, hold time.Duration) (registry.Job, bool, error) {
+	select {
+	case <-q.mayClaim:
+		return q.ImageCaches.ClaimCacheJob(ctx, zone, hold)
+	default:
+		return registry.Job{}, false, nil
+	}
+}
+
 func TestQueuedImageIsListedUntilRemoved(t *testing.T) {
 	n := newNode(t, nil)
-	n.startCaching()
+	mayClaim := make(chan struct{})
+	n.startCachingWith(delayedQueue{n.registry, mayClaim})
 	id := n.newActiveImage(memberToken, "", make([]byte, 300<<10))
 	other := n.newActiveImage(memberToken, "", []byte("other"))
 	empty := n.newActiveImage(memberToken, "", nil)
@@ -113,6 +129,7 @@ func TestQueuedImageIsListedUntilRemoved(t *testing.T) {
 	if s := n.cacheState(); !slices.Contains(s.Queued, id) {
 		t.Errorf("not queued: %+v", s)
 	}
+	close(mayClaim)
 	for _, id := range []string{id, other, empty} {
 		n.waitUntilCached(id)
 	}
@@ -244,12 +261,14 @@ func TestCacheRequestsAnswerLikeGlance(t *testing.T) {
 // removingRegistry calls remove after a node has claimed a queued image.
 type removingRegistry struct {
 	registry.ImageCaches
-	remove func()
+	remove      func()
+	laterClaims *atomic.Int64 // since the last claim that has found a job
 }
 
 func (r removingRegistry) ClaimCacheJob(ctx context.Context, zone string, hold time.Duration) (registry.Job, bool, error) {
 	j, ok, err := r.ImageCaches.ClaimCacheJob(ctx, zone, hold)
-	if ok {
+	if r.laterClaims.Add(1); ok {
+		r.laterClaims.Store(0)
 		r.remove()
 	}
 	return j, ok, err
@@ -264,7 +283,7 @@ func TestRemovalStopsReadOfQueuedImage(t *testing.T) {
 		n.store.Replace("direct", data)
 		id := n.newImage(memberToken, "")
 		testkit.Must(t, n.setLocation(id, "mem://m/direct", int64(len(data))))
-		n.origin.blocked = make(chan struct{})
+		release := n.origin.block()
 		removed := make(chan struct{})
 		remove := func() {
 			if r := n.request(adminToken, "DELETE", "/v2/cache/"+id, ""); r.code != 204 {
@@ -272,6 +291,7 @@ func TestRemovalStopsReadOfQueuedImage(t *testing.T) {
 			}
 			close(removed)
 		}
+		var laterClaims atomic.Int64
 		n.startCachingWith(removingRegistry{n.registry, func() {
 			if during {
 				time.AfterFunc(100*time.Millisecond, remove)
@@ -279,10 +299,12 @@ func TestRemovalStopsReadOfQueuedImage(t *testing.T) {
 				remove()
 				time.Sleep(100 * time.Millisecond) // the node carries out the removal
 			}
-		}})
+		}, &laterClaims})
 		testkit.Must(t, n.registry.QueueImage(t.Context(), id, 0))
 		<-removed
-		close(n.origin.blocked)
+		release()
+		// The node looks for a second job before it begins the first one.
+		testkit.WaitUntil(t, "the job has ended", func() bool { return laterClaims.Load() >= 2 })
 		time.Sleep(300 * time.Millisecond) // several reports
 		if s := n.cacheState(); s.has(id) || len(s.Queued) > 0 {
 			t.Errorf("removed during the read: %v; %+v", during, s)
@@ -300,7 +322,7 @@ func TestQueueReadsSmallImagesAtOnceAndLeavesTheRest(t *testing.T) {
 		testkit.Must(t, n.setLocation(id, "mem://m/"+id, int64(1000+i)))
 		testkit.Must(t, n.registry.QueueImage(t.Context(), id, 0))
 	}
-	n.origin.blocked = make(chan struct{})
+	release := n.origin.block()
 	_, stop := n.runCachingUntil(caching.Config{Registry: n.registry, Images: n.registry, Cache: n.cache, Interval: 20 * time.Millisecond})
 	testkit.WaitUntil(t, "the reads have begun", func() bool { return n.origin.blockedReads.Load() >= atOnce })
 	if _, ok, err := n.registry.ClaimCacheJob(t.Context(), "", 0); !ok {
@@ -319,7 +341,7 @@ func TestQueueReadsSmallImagesAtOnceAndLeavesTheRest(t *testing.T) {
 		_, err := n.registry.PostponeJob(t.Context(), j, 0)
 		testkit.Must(t, err)
 	}
-	close(n.origin.blocked)
+	release()
 	n.startCaching()
 	testkit.WaitUntil(t, "the queue is empty", func() bool { return len(n.cacheState().Queued) == 0 })
 	if cached := n.cacheState().Cached; len(cached) != atOnce+2 {

@@ -230,8 +230,8 @@ func TestDownloadEndsWhenClientDisconnectsDuringFetch(t *testing.T) {
 	id := n.newImage(memberToken, "")
 	n.store.Replace("direct", data)
 	testkit.Must(t, n.setLocation(id, "mem://m/direct", int64(len(data))))
-	n.origin.blocked = make(chan struct{})
-	defer close(n.origin.blocked)
+	release := n.origin.block()
+	defer release()
 	before := runtime.NumGoroutine()
 	for _, cut := range []func(*net.TCPConn){
 		func(c *net.TCPConn) { c.Close() },
@@ -302,14 +302,14 @@ func TestServeEndsAfterDrain(t *testing.T) {
 }
 
 func TestDrainWaitsForDownloadsUntilDeadline(t *testing.T) {
-	for name, grace := range map[string]time.Duration{"finish": time.Minute, "cut": 50 * time.Millisecond} {
+	for name, grace := range map[string]time.Duration{"finish": testkit.WaitLimit, "cut": 50 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, nil)
 			data := backendtest.MakeData(500_000)
 			id := n.newImage(memberToken, "")
 			n.store.Replace("direct", data)
 			testkit.Must(t, n.setLocation(id, "mem://m/direct", int64(len(data))))
-			n.origin.blocked = make(chan struct{})
+			release := n.origin.block()
 			c, r := n.sendRaw(formatRequest("GET", "/v2/images/"+id+"/file", memberToken))
 			defer c.Close()
 			testkit.WaitUntil(t, "the download begins", func() bool { return n.origin.blockedReads.Load() > 0 })
@@ -325,7 +325,7 @@ func TestDrainWaitsForDownloadsUntilDeadline(t *testing.T) {
 					}
 					return err != nil
 				})
-				close(n.origin.blocked)
+				release()
 				if got := readResponse(t, r); !bytes.Equal(got.body, data) {
 					t.Errorf("%d, %d bytes", got.code, len(got.body))
 				}
@@ -338,7 +338,7 @@ func TestDrainWaitsForDownloadsUntilDeadline(t *testing.T) {
 			if _, err := io.ReadAll(r); err == nil {
 				t.Log("the connection ended before the header")
 			}
-			close(n.origin.blocked)
+			release()
 		})
 	}
 }

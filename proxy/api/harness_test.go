@@ -76,21 +76,27 @@ func (tokenAuth) Authenticate(_ context.Context, r identity.Request) (identity.I
 	return id, nil
 }
 
-// blockableSource blocks reads from the origin until the channel blocked is closed. nil:
-// reads don't block.
+// blockableSource can block the reads from the origin.
 type blockableSource struct {
 	chunk.Source
-	blocked      chan struct{}
+	gate         atomic.Pointer[chan struct{}] // atomic, because work in the background can read at any time
 	blockedReads atomic.Int64
 	requested    atomic.Int64 // bytes
 }
 
+// block lets further reads wait until the test calls release.
+func (g *blockableSource) block() (release func()) {
+	gate := make(chan struct{})
+	g.gate.Store(&gate)
+	return func() { close(gate) }
+}
+
 func (g *blockableSource) OpenRange(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
 	g.requested.Add(n)
-	if g.blocked != nil {
+	if gate := g.gate.Load(); gate != nil {
 		g.blockedReads.Add(1)
 		select {
-		case <-g.blocked:
+		case <-*gate:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}

@@ -44,7 +44,7 @@ func TestUploadDuringOutageIsNotRepeated(t *testing.T) {
 	if r := n.upload(memberToken, id, []byte("hello")); r.code != 204 {
 		t.Errorf("an upload during a short outage: %d %s", r.code, r.body)
 	}
-	n.server.cfg.StallTimeout = 20 * time.Millisecond
+	n.server.cfg.StallTimeout = time.Second // also limits the write of each answer
 	failures.Store(1 << 40)
 	for _, part := range []string{"file", "stage"} {
 		if r := n.request(memberToken, "PUT", "/v2/images/"+id+"/"+part, "hello", "Content-Type", "application/octet-stream"); r.code != 502 {

@@ -131,7 +131,7 @@ func TestRunningGuestDoesNotWaitForHash(t *testing.T) {
 	if r := n.get(memberToken, "/v2/images/"+m.ID+"/file", "Range", "bytes=0-65535"); r.code != 206 {
 		t.Fatal(r.code)
 	}
-	n.origin.blocked = make(chan struct{})
+	release := n.origin.block()
 	blocks := "/glimpse/v1/images/" + m.ID + "/blocks?list=0"
 	if r := n.get(memberToken, blocks, "If-Match", `"`+*m.HashValue+`"`); r.code != 200 {
 		t.Errorf("with the tag of the disk: %d %s", r.code, r.body)
@@ -140,7 +140,7 @@ func TestRunningGuestDoesNotWaitForHash(t *testing.T) {
 	if r := n.get(adminToken, blocks); r.code != 200 {
 		t.Errorf("with a hold: %d %s", r.code, r.body)
 	}
-	close(n.origin.blocked)
+	release()
 	testkit.WaitUntil(t, "the image is hashed", func() bool { return n.hasher.Stats().Matched == 1 })
 }
 

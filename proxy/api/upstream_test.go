@@ -194,7 +194,8 @@ func TestStalledResponseEnds(t *testing.T) {
 		_ = http.NewResponseController(w).Flush()
 		<-r.Context().Done()
 	}
-	n := newForwardingNode(t, t.TempDir(), stall, func(c *Config) { c.StallTimeout = 20 * time.Millisecond })
+	// The timeout also limits the read of the request and the write of the answer.
+	n := newForwardingNode(t, t.TempDir(), stall, func(c *Config) { c.StallTimeout = time.Second })
 	if resp, body := send(t, n, "POST", "/v2/images", strings.NewReader("{}")); resp.StatusCode != 503 {
 		t.Errorf("a change: %s %s", resp.Status, body)
 	}

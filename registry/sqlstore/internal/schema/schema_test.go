@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
@@ -125,7 +124,7 @@ func TestCurrentSchemaNeedsNoLock(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := sqltest.OpenSynced(t, sqlstore.Config{URL: url})
 		err := db.Schema.Change(t.Context(), "test", func(*sql.DB) error {
-			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), testkit.WaitLimit)
 			defer cancel()
 			return sqltest.Open(t, sqlstore.Config{URL: url}).Sync(ctx)
 		})
