@@ -17,9 +17,11 @@ import (
 // Keystone is an http.Handler that works below any path. The zero value accepts each login and each token.
 // Set the fields before the first request. Requests call the functions in parallel.
 type Keystone struct {
-	// Issue returns the token for a login, or an HTTP status that refuses the login. nil: the tokens are 1, 2, and so on.
+	// Issue returns the token for a login, or an HTTP status that refuses the login.
+	// nil: the tokens are 1, 2, and so on.
 	Issue func(Login) (token string, refusal int)
-	// Describe returns the content of a new or a validated token, or an HTTP status. nil: all tokens belong to the user u.
+	// Describe returns the content of a new or a validated token, or an HTTP status.
+	// nil: all tokens belong to the user u.
 	Describe func(r *http.Request, token string) (content Token, refusal int)
 	// EchoLogins repeats a refused login with its secrets in the answer, as some errors of Keystone do.
 	EchoLogins bool
