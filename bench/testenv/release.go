@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 )
 
@@ -61,9 +60,6 @@ func (r Release) ReadFiles(t testing.TB, pattern string) string {
 	return Run(t, nil, "bash", "-eo", "pipefail", "-c", `git -C "$1" archive "$2" "$3" | tar -xO`, "bash", projectRoot(t), r.Commit, pattern)
 }
 
-// buildsReleases prevents that two tests build the same release.
-var buildsReleases sync.Mutex
-
 // BuildRelease builds a released commit from the history of this repository. The user's cache folder keeps the
 // result.
 //
@@ -90,8 +86,7 @@ func buildRelease(t testing.TB, commit, prefix, goBuild string) Release {
 	check(t, err)
 	dir := filepath.Join(cache, "glimpse-servers", prefix+commit)
 	r := Release{Commit: commit, Binary: filepath.Join(dir, "glimpse"), Config: filepath.Join(dir, "glimpse.example.yaml")}
-	buildsReleases.Lock()
-	defer buildsReleases.Unlock()
+	defer lockMachine(t, "releases")() // otherwise several packages would build the same release
 	if _, err := os.Stat(r.Binary); err == nil {
 		return r
 	}
@@ -104,7 +99,7 @@ func buildRelease(t testing.TB, commit, prefix, goBuild string) Release {
 		skipWithout(t, "the history lacks the release "+commit+". Run git fetch --unshallow. "+err.Error())
 	}
 	check(t, os.MkdirAll(filepath.Dir(dir), 0o755))
-	// The folder gets its name when it is complete, because another test process may build the same release.
+	// The folder gets its name when it is complete, because the build may be interrupted.
 	work, err := os.MkdirTemp(filepath.Dir(dir), "build-")
 	check(t, err)
 	defer os.RemoveAll(work)

@@ -22,4 +22,5 @@
 // Tests wait for other processes most of the time, so each test calls t.Parallel if it can. Tests
 // can't if they stop a server that other tests use, change the catalog of Keystone, use Ceph, or
 // compare durations. Other folders still run at the same time, so no test may use a fixed port or path of the machine.
+// A test that compares durations or overloads the machine also calls testenv.TakeTurn.
 package systest

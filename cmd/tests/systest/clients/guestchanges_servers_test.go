@@ -117,6 +117,7 @@ var cloudChanges = []cloudChange{
 
 // A guest waits only while its own missing data is out of reach, and continues within a minute after the repair.
 func TestGuestsContinueWhileCloudChanges(t *testing.T) {
+	testenv.TakeTurn(t)
 	c, isLong := newChangingCloud(t), os.Getenv("GLIMPSE_LONG") != ""
 	decks := 1
 	if isLong {

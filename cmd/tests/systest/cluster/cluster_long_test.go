@@ -21,6 +21,7 @@ import (
 // Twenty nodes on one overloaded machine respond slowly, but no node is marked as dead. With
 // GLIMPSE_SOAK (make soak), this test takes ten minutes.
 func TestOverloadedNodesAreNotMarkedDead(t *testing.T) {
+	testenv.TakeTurn(t)
 	length := time.Duration(nodetest.Repetitions(10, 60)) * time.Second
 	if os.Getenv("GLIMPSE_SOAK") != "" {
 		length = 10 * time.Minute
@@ -77,6 +78,7 @@ func TestOverloadedNodesAreNotMarkedDead(t *testing.T) {
 // cached images to users with known tokens. After the connection returns, the cluster
 // becomes complete again.
 func TestZonesOverWAN(t *testing.T) {
+	testenv.TakeTurn(t)
 	s := startThreeZones(t, "registry.max_staleness=4s")
 	// The firewall blocks incoming connections.
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -25,6 +25,7 @@ import (
 // other nodes pause for 100 ms per second. Reads continue from the copies, and the store
 // still sends only one copy.
 func TestPopularExtentsHaveCopies(t *testing.T) {
+	testenv.TakeTurn(t)
 	web := testenv.Nginx(t, "")
 	nodes := testenv.Cluster(t, 3, append([]string{"cache.memory.size=64MiB"}, nodetest.WebStore...)...)
 	w := nodetest.CreateWebImage(t, nodes[0], web, 330<<20+99) // six extents

@@ -15,6 +15,7 @@ import (
 // After a node has failed, joined or drained, all extents are on their owners and have a second copy
 // within a minute. The image store is empty meanwhile.
 func TestClusterConvergesWithinMinute(t *testing.T) {
+	testenv.TakeTurn(t)
 	s, image := secondCopies(t, 4)
 	testkit.WaitUntil(t, "all extents have a second copy", func() bool { return s.replicated(image, s.nodes...) })
 	s.empty()

@@ -278,6 +278,7 @@ func TestNovaDirectSnapshot(t *testing.T) {
 // An OSD of a Ceph cluster hangs. Requests for its images fail in time, and all other
 // requests work. After the OSD continues, all requests work again.
 func TestHangingCephOSD(t *testing.T) {
+	testenv.TakeTurn(t)
 	h := newHost(t)
 	n := startWithCeph(t, h.c, "stores.ceph.op_timeout=2s", "stores.ceph.connect_timeout=2s")
 	user, _ := userAndService(t, n)

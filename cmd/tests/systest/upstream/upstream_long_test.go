@@ -65,6 +65,7 @@ func TestEachStoreOfGlanceSendsImageOnce(t *testing.T) {
 
 // 500 hypervisors boot from one image within a minute.
 func TestBootStormCausesFewRequests(t *testing.T) {
+	testenv.TakeTurn(t)
 	u := faulttest.NewUpstreamGlance(t)
 	nodes := nodetest.StartUpstreamCluster(t, "http://"+u.Addr)
 	var tokens []string // a new token counts like an old one

@@ -32,6 +32,7 @@ import (
 //
 // The seed chooses the order of the situations, their durations, the sizes of the images, and the nodes.
 func TestNodesAreNeverWorseThanTheirGlance(t *testing.T) {
+	testenv.TakeTurn(t)
 	c := newGlanceComparison(t)
 	situations := []struct {
 		name string
