@@ -20,8 +20,9 @@ var (
 	}
 	// Tools that copy an image send these values of the original. Glance ignores the first two, and the tools don't
 	// know the others. No record stores them: a claimed hash proves nothing about the data that will arrive.
-	ignoredInCreate = []string{
-		"os_hash_algo", "os_hash_value", image.VerifiedHashProperty, image.RefusedHashProperty,
+	ignoredInCreate = append([]string{"os_hash_algo", "os_hash_value"}, ownProperties...)
+	ownProperties   = []string{
+		image.VerifiedHashProperty, image.RefusedHashProperty,
 		image.UploadedSizeProperty, image.UploadedChecksumProperty, image.UploadedHashProperty,
 		image.NotConvertedProperty, image.MisnamedProperty,
 	}

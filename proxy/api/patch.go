@@ -116,7 +116,8 @@ func (p *patch) apply(m *image.Image) error {
 func (p *patch) applyOperation(m *image.Image, op jsonpatch.Operation, index int) error {
 	r := p.request
 	name := op.Path[0]
-	if name == "stores" { // clients take it for a custom property and send it back. In Glance, that moves no data
+	// Clients take these names for custom properties, and send them back, or to a copy. As in Glance, no data moves.
+	if name == "stores" || op.Kind != jsonpatch.Remove && slices.Contains(ownProperties, name) {
 		if _, err := asString(name, op.Value); err != nil && op.Kind != jsonpatch.Remove {
 			return err
 		}

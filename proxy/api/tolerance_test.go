@@ -43,8 +43,22 @@ func TestCreateIgnoresWhatDescribesTheOriginal(t *testing.T) {
 	id = create(fmt.Sprintf(`, %q: %q`, image.ExpectedHashProperty, sha256Text(secret)))
 	n.checkCode("the expected hash still counts", n.upload(memberToken, id, own), 400)
 	n.checkCode("null", n.postImage(memberToken, `{"os_hash_algo": null, "os_hash_value": null}`), 201)
-	n.checkCode("patch", n.patch(memberToken, id,
-		`[{"op": "add", "path": "/os_glance_verified_hash", "value": "x"}]`), 403)
+}
+
+// In its second run, os-migrate adds the properties that the copy lacks.
+func TestPatchOfOwnPropertiesChangesNothing(t *testing.T) {
+	n, data := newWebNode(t, nil), []byte("data")
+	expects := fmt.Sprintf(`, %q: %q`, image.ExpectedHashProperty, sha256Text(data))
+	verified := n.newActiveImage(memberToken, expects, data)
+	for id, want := range map[string]string{verified: sha256Text(data), n.newActiveImage(memberToken, "", data): ""} {
+		for op, code := range map[string]int{"add": 200, "replace": 200, "remove": 403} {
+			claim := fmt.Sprintf(`[{"op": %q, "path": "/os_glance_verified_hash", "value": "x"}]`, op)
+			n.checkCode(op, n.patch(memberToken, id, claim), code)
+			if got := n.loadRecord(id).Properties[image.VerifiedHashProperty]; got != want {
+				t.Errorf("after %s, the record has %q", op, got)
+			}
+		}
+	}
 }
 
 func TestPatchOfStoresChangesNothing(t *testing.T) {
