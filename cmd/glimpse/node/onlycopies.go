@@ -111,9 +111,9 @@ func (f *ownFiles) watch(ctx context.Context) {
 
 func (f *ownFiles) findMissing(ctx context.Context) error {
 	n := f.node
-	//mutate:replace TestOnlyCopyPreventsDrainAndIsMissed n.cluster.Others() => []string{}
-	//mutate:replace TestOnlyCopyPreventsDrainAndIsMissed n.id => ""
 	search := consistency.OnlyCopies{
+		//mutate:replace TestOnlyCopyPreventsDrainAndIsMissed n.cluster.Others() => []string{}
+		//mutate:replace TestOnlyCopyPreventsDrainAndIsMissed n.id => ""
 		Registry: n.db.Inventory, Stores: f.stores, Running: append(n.cluster.Others(), n.id),
 	}
 	only, err := search.OnAbsentNodes(ctx)
