@@ -90,7 +90,7 @@ func explain(err error, text []byte) error {
 
 // IsJSON reports whether a file needs DecodeJSON. Parse reads most JSON too, but refuses an escaped slash and an
 // escaped character beyond U+FFFF.
-func IsJSON(path string) bool { return filepath.Ext(path) == ".json" }
+func IsJSON(path string) bool { return strings.EqualFold(filepath.Ext(path), ".json") }
 
 // DecodeJSON is json.Unmarshal for a file. Its errors do not quote the file, which may contain passwords.
 func DecodeJSON(text []byte, to any, options ...json.Options) error {

@@ -67,7 +67,7 @@ func TestBinaryValueIsItsText(t *testing.T) {
 }
 
 func TestJSONIsReadAsJSON(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "a.json")
+	path := filepath.Join(t.TempDir(), "a.JSON")
 	text := "\ufeff{\r\n\t\"a\\/b\": \"https:\\/\\/x \\\\/ \\u00e9 \\ud83d\\ude00 \\\"\"}"
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
