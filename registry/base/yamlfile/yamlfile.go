@@ -92,11 +92,12 @@ func explain(err error, text []byte) error {
 // escaped character beyond U+FFFF.
 func IsJSON(path string) bool { return strings.EqualFold(filepath.Ext(path), ".json") }
 
-// DecodeJSON is json.Unmarshal for a file. Its errors do not quote the file, which may contain passwords.
+// DecodeJSON is json.Unmarshal for a file, which may be empty. Its errors do not quote the file, which may contain
+// passwords.
 func DecodeJSON(text []byte, to any, options ...json.Options) error {
 	text = usertext.Decode(text)
 	err := json.Unmarshal(text, to, options...)
-	if err == nil {
+	if err == nil || len(bytes.TrimSpace(text)) == 0 {
 		return nil
 	}
 	syntax, ok := errors.AsType[*jsontext.SyntacticError](err)

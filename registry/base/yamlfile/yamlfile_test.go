@@ -79,7 +79,6 @@ func TestJSONIsReadAsJSON(t *testing.T) {
 
 func TestErrorOfJSONQuotesNothing(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                                    "line 1: not valid JSON",
 		"{\n\"password\": hunter2}":           "line 2: not valid JSON",
 		"{\n\"password\": \"a\\hunter2\"}":    "line 2: not valid JSON",
 		"{\"hunter2\": 1,\n\n\"hunter2\": 2}": "line 3: the key is already set",
@@ -88,6 +87,13 @@ func TestErrorOfJSONQuotesNothing(t *testing.T) {
 		if err := DecodeJSON([]byte(text), new(map[string]any)); err == nil || err.Error() != want {
 			t.Errorf("%q: got %v, want %q", text, err, want)
 		}
+	}
+}
+
+func TestEmptyJSONFileHasNoKeys(t *testing.T) {
+	var keys map[string]any
+	if err := DecodeJSON([]byte("\r\n"), &keys); err != nil || keys != nil {
+		t.Errorf("got %v, %v", keys, err)
 	}
 }
 
