@@ -27,6 +27,7 @@ func TestClusterReportAddsUpNodes(t *testing.T) {
 			Transfers: []Transfer{{Image: "i", Kind: Download, Count: 1, Done: 20, Size: 50, Age: 9}},
 			Services:  []Service{{Name: "reaper", State: "paused", LastRun: 4, Seen: 2, Error: "no"}, {Name: "purger", OncePerCluster: true, LastRun: 60, Seen: 8}},
 			Failed:    []FailedNode{{ID: "forgotten", Age: 4}},
+			Problems:  []diagnosis.Problem{{Kind: diagnosis.ServiceFails, Cause: "the service reaper has failed: no"}},
 		},
 	})
 	if r.Total != (Savings{1000, 100, 0.9}) || r.Recent.Clients != 16 || r.Recent.Stores != 2 {

@@ -19,7 +19,7 @@ func TestOutageOfDatabaseIsOneProblem(t *testing.T) {
 		return NodeReport{Ready: ready, Problems: []diagnosis.Problem{p}}
 	}
 	r := merge("c", "a", members("a", "b", "c"), map[string]NodeReport{
-		"a": report(true, "5Z"), "b": report(false, "4Z"), "c": report(true, "3Z"),
+		"a": report(true, "5Z"), "b": report(false, "4Z"), "c": report(true, "6Z"),
 	})
 	if p := r.Problems; len(p) != 1 || len(p[0].Nodes) != 3 || !p[0].Severe || p[0].Text != outage+"4Z: restore it" {
 		t.Errorf("%+v", p)
