@@ -80,7 +80,7 @@ func (w *writer) addLocation(old *record, a registry.Activation, fn func(*image.
 	stored, err := w.changeImage(old, fn)
 	for _, l := range stored.Locations {
 		if !slices.ContainsFunc(old.Locations, func(before image.Location) bool { return before.ID == l.ID }) {
-			w.insertLocationData(l.ID, a)
+			w.facts().insertLocationData(l.ID, a)
 		}
 	}
 	return stored, err
@@ -101,7 +101,7 @@ func (db *Uploads) CompleteCopy(ctx context.Context, token, holder string, fn fu
 		w.settleName(&at, stored.Locations...)
 		for _, l := range stored.Locations {
 			if l.URL == at.Locator {
-				w.insertHolder(l.ID, holder)
+				w.facts().insertHolder(l.ID, holder)
 			}
 		}
 		w.setUploadState(at, registry.UploadDone)
@@ -145,7 +145,7 @@ func (w *writer) leaseObject(up registry.Upload, at image.Location, age time.Dur
 	}
 	w.Exec("UPDATE glimpse_uploads SET state = 'live', lease_until = "+w.db.dialect.CurrentTime()+" + ? WHERE token = ?", age.Microseconds(), replaced.Token)
 	// The end of this lease is the reason to delete the object, so no further time must pass.
-	w.saveKept(keptObject{token: replaced.Token, expired: true, completeSince: 1})
+	w.kept().saveKept(keptObject{token: replaced.Token, expired: true, completeSince: 1})
 	return nil
 }
 
@@ -232,7 +232,7 @@ func (w *writer) endConvertedCopy(m image.Image, c registry.ConvertedCopy) error
 	}
 	for _, l := range m.Locations {
 		if l.URL == c.URL {
-			w.insertLocationData(l.ID, c.Activation)
+			w.facts().insertLocationData(l.ID, c.Activation)
 		}
 	}
 	if c.Old.ID != 0 {
@@ -264,7 +264,7 @@ func newLocation(a registry.Activation, status string) image.Location {
 }
 
 // insertLocationData stores the hash, manifest, pin and holder of a new location.
-func (w *writer) insertLocationData(location int64, a registry.Activation) {
+func (w locationFacts) insertLocationData(location int64, a registry.Activation) {
 	if a.HashValue != "" || a.Key != "" { // otherwise it is a copy of data that Glimpse has not hashed yet
 		w.insertContent(registry.VerifiedContent{LocationID: location, Algo: a.HashAlgo, Hash: a.HashValue, Size: a.Size, Key: a.Key}, a.Segments)
 	}
@@ -272,7 +272,7 @@ func (w *writer) insertLocationData(location int64, a registry.Activation) {
 	w.insertHolder(location, a.Node)
 }
 
-func (w *writer) insertHolder(location int64, node string) {
+func (w locationFacts) insertHolder(location int64, node string) {
 	if node != "" {
 		w.bindLocation(location, "")
 		w.Exec(w.db.dialect.InsertIgnore()+" glimpse_location_node (location_id, node) VALUES (?, ?)", location, node)

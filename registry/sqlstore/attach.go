@@ -34,7 +34,7 @@ func (db *Uploads) AttachObject(
 		for _, added := range stored.Locations {
 			if added.URL == l.URL {
 				version.LocationID, version.Identity = added.ID, added.Identity(m.ID)
-				w.insertHolder(added.ID, holder)
+				w.facts().insertHolder(added.ID, holder)
 			}
 		}
 		return w.abandonUploads(m.ID, func(up registry.Upload) bool {

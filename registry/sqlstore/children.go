@@ -121,7 +121,7 @@ func (w *writer) updateLocations(old *record, m image.Image) {
 
 func (w *writer) insertLocation(id string, l image.Location) {
 	if row := w.takePlace(l); row != 0 {
-		w.deleteLocationData(row)
+		w.facts().deleteLocationData(row)
 		return
 	}
 	res, err := w.ExecContext(w.Ctx, "INSERT INTO image_locations (image_id, value, meta_data, status, created_at, updated_at, deleted) VALUES (?, ?, ?, ?, ?, ?, 0)",
@@ -133,7 +133,7 @@ func (w *writer) insertLocation(id string, l image.Location) {
 	row, err := res.LastInsertId()
 	w.Fail(err)
 	//mutate:delete TestReusedLocationIDHasNoHistory/sqlite
-	w.deleteLocationData(row)
+	w.facts().deleteLocationData(row)
 }
 
 // updateLocation writes the row of a location. The status decides whether the row is deleted.

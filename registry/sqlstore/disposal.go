@@ -44,16 +44,16 @@ func (db *Deletions) ReapUpload(ctx context.Context, token string) (may registry
 			//mutate:delete TestNodeFindsDeletedImagesAmongMany
 			w.markUploadsDue(a.ImageID)
 		}
-		k, name := w.loadKept(token), w.loadName(token)
+		k, name := w.kept().loadKept(token), w.loadName(token)
 		//mutate:false proxy/images/operations.TestNameIsCleanedAfterAnEarlierVersion
 		if a.State == registry.UploadClean && name.isUnsettled() { // a node of an earlier version knows only the locator
 			w.setUploadState(a, registry.UploadFailed)
 			a.State, k.expired = registry.UploadFailed, true
-			w.saveKept(k)
+			w.kept().saveKept(k)
 		}
 		//mutate:replace registry.TestMissingRowsKeepData w.lacksRows(a) => false
 		if w.lacksRows(a) {
-			if !w.isLongAbsent(k) {
+			if !w.kept().isLongAbsent(k) {
 				return nil
 			}
 			k.unusedSince = 0 // this reason is enough
@@ -102,7 +102,7 @@ func (w *writer) endForReaper(a *lockedUpload, old *record, k *keptObject) (ende
 		}
 		err = w.endUpload(*a, old, registry.UploadFailed)
 		a.State, k.expired = registry.UploadFailed, true
-		w.saveKept(*k)
+		w.kept().saveKept(*k)
 		return true, err
 	case registry.UploadDone:
 		return a.imageDeleted && !a.keepsData, nil
@@ -127,7 +127,7 @@ func (w *writer) decide(a lockedUpload, k keptObject, name nameRow) (registry.Di
 	}
 	//mutate:false TestReaperGetsNoPermissionForDataOfOtherImage
 	if used {
-		w.noteUse(k)
+		w.kept().noteUse(k)
 		return registry.KeepObject, nil
 	}
 	hasGlanceName := !a.imageDeleted && a.hasGlanceName()
@@ -137,7 +137,7 @@ func (w *writer) decide(a lockedUpload, k keptObject, name nameRow) (registry.Di
 			return registry.KeepObject, err
 		}
 	}
-	if k.unusedSince > 0 && !released && !w.isLongAbsent(k) {
+	if k.unusedSince > 0 && !released && !w.kept().isLongAbsent(k) {
 		return registry.KeepObject, nil
 	}
 	if hasGlanceName {
@@ -147,7 +147,7 @@ func (w *writer) decide(a lockedUpload, k keptObject, name nameRow) (registry.Di
 		}
 		if !released && !k.expired && name.state == "" { // an old row can have a name that its upload did not own yet
 			k.expired = true
-			w.saveKept(k)
+			w.kept().saveKept(k)
 		}
 	}
 	if !k.expired || a.imageDeleted {
@@ -198,7 +198,15 @@ type keptObject struct {
 	unusedSeen    int64 // last observation of that; 0: an image used the object at the last observation
 }
 
-func (w *writer) loadKept(token string) keptObject {
+// keptObjects is the table glimpse_kept_objects within a transaction.
+type keptObjects struct {
+	*engine.Tx
+	db *core
+}
+
+func (w *writer) kept() keptObjects { return keptObjects{w.Tx, w.db} }
+
+func (w keptObjects) loadKept(token string) keptObject {
 	c := w.Row("SELECT expired, complete_since, unused_since, unused_seen FROM glimpse_kept_objects WHERE token = ?", token)
 	if c == nil {
 		return keptObject{token: token}
@@ -206,20 +214,20 @@ func (w *writer) loadKept(token string) keptObject {
 	return keptObject{token, c[0].Bool(), c[1].Int(), c[2].Int(), c[3].Int()}
 }
 
-func (w *writer) saveKept(k keptObject) {
+func (w keptObjects) saveKept(k keptObject) {
 	values := []any{k.expired, k.completeSince, k.unusedSince, k.unusedSeen}
 	w.Exec("INSERT INTO glimpse_kept_objects (token, expired, complete_since, unused_since, unused_seen) VALUES (?, ?, ?, ?, ?)"+
 		w.db.dialect.OnDuplicateKey("token", "expired = ?, complete_since = ?, unused_since = ?, unused_seen = ?"), append(append([]any{k.token}, values...), values...)...)
 	w.Exec("UPDATE glimpse_uploads SET lease_until = ? WHERE token = ? AND state = 'failed'", keptLease, k.token)
 }
 
-func (w *writer) forgetKept(token string) {
+func (w keptObjects) forgetKept(token string) {
 	w.Exec("DELETE FROM glimpse_kept_objects WHERE token = ?", token)
 	w.Exec("UPDATE glimpse_uploads SET lease_until = 0 WHERE token = ? AND lease_until = ?", token, keptLease)
 }
 
 // noteUse records that an image uses the object. If that image's rows are missing later, the object stays for a day.
-func (w *writer) noteUse(k keptObject) {
+func (w keptObjects) noteUse(k keptObject) {
 	if k.unusedSince == 0 || k.unusedSeen != 0 {
 		k.unusedSince, k.unusedSeen = 1, 0
 		w.saveKept(k)
@@ -227,7 +235,7 @@ func (w *writer) noteUse(k keptObject) {
 }
 
 // isLongAbsent observes that rows are missing. It returns true if they have been missing for a day.
-func (w *writer) isLongAbsent(k keptObject) bool {
+func (w keptObjects) isLongAbsent(k keptObject) bool {
 	now := w.Now()
 	seen := now.Sub(time.UnixMicro(k.unusedSeen))
 	switch {

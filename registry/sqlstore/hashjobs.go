@@ -105,7 +105,7 @@ func (w *writer) saveHashedData(h registry.HashedData) (refused, err error) {
 	case h.Corrupt:
 		w.Exec("UPDATE glimpse_location SET bad = ? WHERE location_id = ?", true, c.LocationID)
 	default:
-		w.insertContent(c, h.Segments)
+		w.facts().insertContent(c, h.Segments)
 	}
 	return nil, nil
 }

@@ -145,7 +145,7 @@ func (k withKeptImages) CompleteCopy(
 		}
 		w.settleName(&at, m.Locations...)
 		if i := slices.IndexFunc(m.Locations, func(l image.Location) bool { return l.URL == at.Locator }); i >= 0 {
-			w.insertHolder(m.Locations[i].ID, holder)
+			w.facts().insertHolder(m.Locations[i].ID, holder)
 		}
 		w.setUploadState(at, registry.UploadDone)
 		return nil

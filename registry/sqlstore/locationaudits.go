@@ -182,7 +182,7 @@ func (db *Audits) FinishAudit(ctx context.Context, locationID int64, token strin
 
 // reopenAudit makes a damaged location due, because its last audit has judged another pin. A running audit stores
 // its own result.
-func (w *writer) reopenAudit(locationID int64) {
+func (w locationFacts) reopenAudit(locationID int64) {
 	w.Exec("UPDATE glimpse_location_audits SET damaged = 0, audited = 0"+
 		" WHERE location_id = ? AND damaged = 1 AND token = ''", locationID)
 }

@@ -29,7 +29,7 @@ func (db *core) hasNewChecksum() string {
 }
 
 // bindChecksum prepares the write of a pin or a hash. It removes those of replaced data.
-func (w *writer) bindChecksum(id int64) {
+func (w locationFacts) bindChecksum(id int64) {
 	c := w.Row("SELECT "+w.db.hasNewChecksum()+", LOWER(i.checksum) FROM image_locations l"+
 		" JOIN images i ON i.id = l.image_id WHERE l.id = ? AND i.checksum <> ''", id)
 	if c == nil {

@@ -51,7 +51,7 @@ func (db *core) queryFacts(ctx context.Context, q engine.Querier, columns, table
 
 // bindLocation prepares a write of facts. It removes those of another location with the same id. If the caller's are
 // of another identity than the present one, the transaction ends with NotFound; "" accepts all.
-func (w *writer) bindLocation(id int64, identity string) {
+func (w locationFacts) bindLocation(id int64, identity string) {
 	c := w.Row("SELECT "+bindingColumns+" FROM image_locations l LEFT JOIN glimpse_location_identity b ON b.location_id = l.id WHERE l.id = ?", id)
 	if c == nil {
 		return // purged
@@ -89,8 +89,8 @@ func (db *Purger) bindLocations(ctx context.Context) (removed int, err error) {
 				w.Exec(db.dialect.InsertIgnore()+" glimpse_location_identity (location_id, identity) VALUES (?, ?)"+strings.Repeat(", (?, ?)", len(unbound)/2-1), unbound...)
 			}
 			for _, id := range wrong {
-				w.deleteLocationData(id)
-				w.bindLocation(id, "")
+				w.facts().deleteLocationData(id)
+				w.facts().bindLocation(id, "")
 			}
 			return nil
 		})
@@ -124,3 +124,11 @@ func (db *Purger) findUnbound(ctx context.Context, after int64) (last int64, unb
 	}
 	return last, unbound, wrong, nil
 }
+
+// locationFacts changes the pins, hashes, audits and holders of locations within a transaction.
+type locationFacts struct {
+	*engine.Tx
+	db *core
+}
+
+func (w *writer) facts() locationFacts { return locationFacts{w.Tx, w.db} }

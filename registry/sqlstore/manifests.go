@@ -28,15 +28,15 @@ func (db *Hashes) SaveContent(ctx context.Context, c registry.VerifiedContent, s
 		return err
 	}
 	return db.write(ctx, "put content", func(w *writer) error {
-		w.bindChecksum(c.LocationID)
-		w.insertContent(c, segments)
+		w.facts().bindChecksum(c.LocationID)
+		w.facts().insertContent(c, segments)
 		return nil
 	})
 }
 
 // insertContent replaces a manifest with the same key, which is equal unless damaged: the content of a key never
 // changes.
-func (w *writer) insertContent(c registry.VerifiedContent, segments [][]byte) {
+func (w locationFacts) insertContent(c registry.VerifiedContent, segments [][]byte) {
 	w.bindLocation(c.LocationID, "")
 	w.Exec("INSERT INTO glimpse_content (location_id, algo, hash, size, content_key) VALUES (?, ?, ?, ?, ?)"+
 		w.db.dialect.OnDuplicateKey("location_id", "algo = ?, hash = ?, size = ?, content_key = ?"),
@@ -44,7 +44,7 @@ func (w *writer) insertContent(c registry.VerifiedContent, segments [][]byte) {
 	w.insertManifest(c.Key, segments)
 }
 
-func (w *writer) insertManifest(key string, segments [][]byte) {
+func (w locationFacts) insertManifest(key string, segments [][]byte) {
 	for i, b := range segments {
 		w.Exec("INSERT INTO glimpse_manifest (content_key, segment, data) VALUES (?, ?, ?)"+w.db.dialect.OnDuplicateKey("content_key, segment", "data = ?"), key, i, b, b)
 	}
@@ -91,8 +91,8 @@ func (db *Hashes) SavePin(ctx context.Context, p registry.Pin) (stored registry.
 		return stored, err
 	}
 	err = db.write(ctx, "pin", func(w *writer) error {
-		w.bindChecksum(p.LocationID)
-		w.insertPin(p)
+		w.facts().bindChecksum(p.LocationID)
+		w.facts().insertPin(p)
 		found := false
 		if stored, found, err = db.queryPin(ctx, w, p.LocationID); err == nil && !found {
 			err = sql.ErrNoRows
@@ -102,7 +102,7 @@ func (db *Hashes) SavePin(ctx context.Context, p registry.Pin) (stored registry.
 	return stored, err
 }
 
-func (w *writer) insertPin(p registry.Pin) {
+func (w locationFacts) insertPin(p registry.Pin) {
 	w.bindLocation(p.LocationID, p.Identity)
 	w.Exec(w.db.dialect.InsertIgnore()+" glimpse_location (location_id, size, validator, bad) VALUES (?, ?, ?, ?)", p.LocationID, p.Size, p.Validator, p.Corrupt)
 }
@@ -110,7 +110,7 @@ func (w *writer) insertPin(p registry.Pin) {
 // MarkCorrupt sets Corrupt. It returns NotFound if the location has no pin.
 func (db *Hashes) MarkCorrupt(ctx context.Context, locationID int64) error {
 	return db.write(ctx, "mark bad", func(w *writer) error {
-		w.bindLocation(locationID, "")
+		w.facts().bindLocation(locationID, "")
 		if w.Exec("UPDATE glimpse_location SET bad = ? WHERE location_id = ?", true, locationID) == 0 {
 			return image.Errorf(image.NotFound, "Location %d is not pinned.", locationID)
 		}
@@ -124,12 +124,12 @@ func (db *Hashes) ReplacePin(ctx context.Context, p registry.Pin) error {
 		return err
 	}
 	return db.write(ctx, "replace pin", func(w *writer) error {
-		w.bindChecksum(p.LocationID)
-		w.bindLocation(p.LocationID, p.Identity)
+		w.facts().bindChecksum(p.LocationID)
+		w.facts().bindLocation(p.LocationID, p.Identity)
 		w.Exec("INSERT INTO glimpse_location (location_id, size, validator, bad) VALUES (?, ?, ?, ?)"+
 			db.dialect.OnDuplicateKey("location_id", "size = ?, validator = ?, bad = ?"), p.LocationID, p.Size, p.Validator, p.Corrupt, p.Size, p.Validator, p.Corrupt)
 		if !p.Corrupt {
-			w.reopenAudit(p.LocationID)
+			w.facts().reopenAudit(p.LocationID)
 		}
 		return nil
 	})

@@ -52,7 +52,7 @@ func (w *writer) describeUse(o namedUpload, at image.Location, store string) (us
 		return registry.NameUnused, until
 	}
 	switch {
-	case o.State == registry.UploadLive && w.loadKept(o.Token).expired: // see leaseObject and UploadsToClean
+	case o.State == registry.UploadLive && w.kept().loadKept(o.Token).expired: // see leaseObject and UploadsToClean
 		if until = o.LeaseUntil.Add(w.db.config.UploadLease); until.After(w.Now()) {
 			return registry.NameOfReplaced, until
 		}

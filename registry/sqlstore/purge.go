@@ -226,7 +226,7 @@ func (db *Purger) removeLeftovers(ctx context.Context, l leftover, keys []string
 
 // deleteLocationData removes Glimpse's rows for a location id. A new location can get the id of a purged one, and must not
 // inherit these rows.
-func (w *writer) deleteLocationData(id int64) {
+func (w locationFacts) deleteLocationData(id int64) {
 	for _, l := range leftovers {
 		if l.owner == ofLocations {
 			w.Exec("DELETE FROM "+l.table+" WHERE "+l.key+" = ?", id)

@@ -56,7 +56,7 @@ func (db *Deletions) AddOrphan(ctx context.Context, imageID, store, node string,
 	return db.write(ctx, "note orphan", func(w *writer) error {
 		up, err := w.releaseObject(imageID, store, node, at)
 		if err == nil {
-			w.noteUse(w.loadKept(up.Token))
+			w.kept().noteUse(w.kept().loadKept(up.Token))
 		}
 		return err
 	})

@@ -69,7 +69,7 @@ func (db *Uploads) CompleteStaging(ctx context.Context, token string, a registry
 		// The upload may have reserved more storage than the data needs.
 		//mutate:delete proxy/images/operations.TestStagedDataCountsForQuota
 		w.Exec("UPDATE glimpse_reservation SET bytes = ? WHERE token = ?", a.Size, token)
-		w.insertManifest(a.Key, a.Segments)
+		w.facts().insertManifest(a.Key, a.Segments)
 		return err
 	})
 	return stored, err

@@ -20,7 +20,7 @@ func (db *Uploads) AbortUpload(ctx context.Context, token string, clean bool) er
 		case a.State == registry.UploadLive:
 			return w.endUpload(a, old, next)
 		case a.State == registry.UploadFailed && !clean: // its node knows that no image uses the data
-			w.forgetKept(a.Token)
+			w.kept().forgetKept(a.Token)
 		case a.State == registry.UploadFailed, a.State == registry.UploadForeign && clean, a.State == registry.UploadDone && clean && a.imageDeleted:
 			w.setUploadState(a, next)
 		}
@@ -69,7 +69,7 @@ func (w *writer) setUploadState(a lockedUpload, next registry.UploadState) {
 	}
 	w.Exec("UPDATE glimpse_uploads SET state = ? WHERE token = ? AND state = ?", string(next), a.Token, string(a.State))
 	if next == registry.UploadClean {
-		w.forgetKept(a.Token)
+		w.kept().forgetKept(a.Token)
 	}
 	if next == registry.UploadClean || next == registry.UploadDone {
 		w.endName(a.Token)
