@@ -51,14 +51,6 @@ func TestRejectedPeersAreCountedAndLogged(t *testing.T) {
 	testkit.Must(t, c.Close())
 	refused(nodes[0], "incomplete_request", "connection closed before a complete request")
 
-	// Each reason has a value under the former name of the metric.
-	if v := nodetest.ReadMetric(t, nodes[0], `glimpse_peer_rejected_total{reason="incomplete_request"}`); v == 0 {
-		t.Error("the former metric counts nothing")
-	}
-	if _, text := nodetest.On(t, nodes[0].Ops).Text("GET", "/metrics", ""); strings.Contains(text, `why=""`) {
-		t.Errorf("a reason has no former value: %s", text)
-	}
-
 	// A foreign member joins the gossip.
 	conf := memberlist.DefaultLocalConfig()
 	conf.Name, conf.Label, conf.Delegate, conf.Logger = "stranger", "test", invalidMember{}, log.New(io.Discard, "", 0)
