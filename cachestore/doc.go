@@ -4,7 +4,7 @@
 //
 // The path of a read, with the files to read first:
 //
-//	Level.Open             level.go        returns a reader for a range of an object
+//	Level.Open             level.go        returns a reader for a range of an object, and starts the first fetch
 //	reader.WriteTo         send.go         sends the range to the client, chunk by chunk
 //	  reader.nextView      reader.go       waits for data of the current chunk
 //	    Level.findOrFetch  level.go        looks for the chunk:

@@ -14,7 +14,7 @@
 //   - downloads in front of another Image service: downloadFromUpstream.
 //   - uploads: uploadImage. checkUpload refuses invalid uploads before the client sends the body.
 //   - image import: importImage. Package importing does the work in a task.
-//   - settings: Config. The function proxyConfig in cmd/glimpse/node sets its fields from the configuration file.
+//   - settings: Config. The method newAPIConfig in cmd/glimpse/node sets its fields from the configuration file.
 //
 // Guarantees:
 //   - Each request is authenticated, except version discovery, health checks, OPTIONS and links. Policy, visibility and status

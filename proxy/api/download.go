@@ -215,8 +215,9 @@ func (r *request) requestedRange(size int64, etag string) (part byterange.Range,
 	return whole, false, nil
 }
 
-// openBody opens the range in the cache (package cachestore), and makes it the response body. For a chunk that the
-// cache lacks, Router.ToZone of cluster/routing selects the node to ask.
+// openBody opens the range in the cache (package cachestore), and makes it the response body. It waits until the
+// first byte arrives, so that an error still gets its status. The body sends a chunk only after its check. A single
+// node reads missing chunks through origin.Reader. In a cluster, Router.ToZone selects the node to ask.
 //
 // After the handler has returned, fasthttp sends the header, and responseStream.WriteTo copies the body to the
 // connection. So the body has a context of its own.

@@ -77,7 +77,7 @@ type ClientLimits struct {
 }
 
 // Config configures a Server. The node sets most fields from its configuration file: the
-// function proxyConfig in cmd/glimpse/node/proxyconfig.go maps the keys to these fields.
+// method newAPIConfig in cmd/glimpse/node/proxyconfig.go maps the keys to these fields.
 type Config struct {
 	Images     registry.Images // with cached records; see registry.RecordCache
 	Tags       registry.Tags

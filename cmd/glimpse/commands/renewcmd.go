@@ -63,7 +63,7 @@ func findRenewals(ctx context.Context, n *opsapi.Client, authority *ca.Authority
 	challenge := rand.Text()
 	proofs, err := n.Proofs(ctx, challenge)
 	if errors.Is(err, opsapi.ErrUnknownCommand) {
-		return nil, errors.New("the node has no cluster.tls, or runs an earlier version: use glimpse cluster cert renew on each node")
+		return nil, errors.New("the node has no cluster.tls: use glimpse cluster cert renew on each node")
 	}
 	for _, p := range proofs {
 		r := renewal{name: p.Name, id: p.ID, obstacle: p.Error}

@@ -6,7 +6,7 @@
 // stands in front of another Image service (upstream.go). New shows the steps of both. All other code
 // works for both kinds.
 //
-// The packages in cmd/glimpse/internal have the parts that need no Node. Commands use them too: storage for the database
+// Other packages have the parts that need no Node. Commands use them too: storage for the database
 // and the stores, opsapi for the operator API of a running node, and datadir for the files in data_dir.
 // The packages diagnosis and doctor judge a node: problems.go, diagnose.go, check.go and doctor.go connect them.
 //
