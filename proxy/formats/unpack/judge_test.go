@@ -71,3 +71,23 @@ func TestTestDataIsAccepted(t *testing.T) {
 		expect(t, name, file, file, "")
 	}
 }
+
+// Erased flash memory and patterns of tests have no control characters either.
+func TestDataWithFewCharactersIsNoText(t *testing.T) {
+	erased := bytes.Repeat([]byte{0xff}, 2*HeadSize)
+	for name, disk := range map[string][]byte{
+		"flash":   append([]byte("board rev 2"), erased...),
+		"pattern": bytes.Repeat([]byte{0xaa, 0x55}, HeadSize),
+		"beef":    bytes.Repeat([]byte{0xde, 0xad, 0xbe, 0xef}, HeadSize),
+		"eeprom":  append([]byte("board rev 2"), erased[:245]...),
+	} {
+		expect(t, name+".img", disk, disk, "")
+		if len(disk) > HeadSize {
+			expectOfMembers(t, disk, "", entry{name, disk})
+			o := Options{Name: name + ".img.gz", Limits: testLimits}
+			if !PacksDisk(t.Context(), bytes.NewReader(gz(t, disk)), o) {
+				t.Errorf("%s: the archive has no disk", name)
+			}
+		}
+	}
+}

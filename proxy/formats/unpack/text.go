@@ -49,12 +49,12 @@ func describeText(f file, suggestsDisk bool) string {
 	return ""
 }
 
-// isText reports whether data has characters, and none of them is a control character that texts lack. Bytes that are
-// not UTF-8 prove nothing: a cut or another encoding leaves them in a text, and a disk may consist of them.
+// isText reports whether data consists of characters, and none of them is a control character that texts lack. A fifth
+// of the bytes may be invalid UTF-8, as a cut or an older encoding leaves them. Erased flash memory has more.
 func isText(data []byte) bool {
 	const endOfFile, escape = 0x1a, 0x1b
 	text := bytes.ToValidUTF8(data, nil)
-	return len(text) > 0 && !bytes.ContainsFunc(text, func(r rune) bool {
+	return len(text) > 0 && len(data)-len(text) <= len(data)/5 && !bytes.ContainsFunc(text, func(r rune) bool {
 		return r < ' ' && (r < '\t' || r > '\r') && r != endOfFile && r != escape
 	})
 }
