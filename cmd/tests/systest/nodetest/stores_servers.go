@@ -42,7 +42,7 @@ func ComparedStores(t *testing.T, folder string) []ComparedStore {
 		},
 		{
 			ID: "user", Kind: "swift",
-			Glance: append(glanceSwift("user"), "swift_store_auth_version=1", "swift_store_auth_url="+login, "swift_store_user="+swift.User,
+			Glance: append(glanceSwift("user"), "swift_store_auth_version=1", "swift_store_auth_address="+login, "swift_store_user="+swift.User,
 				"swift_store_key="+swift.Key, "swift_store_cacert="+cert),
 			Glimpse: append(ourSwift("user"), "auth_version=1", "auth_url="+login, "user="+swift.User, "key="+swift.Key, "cacert="+cert),
 			In:      SwiftObjects(swift, "user"), Pieces: segments(swift, "user"),
@@ -110,7 +110,7 @@ func cephGateway(t *testing.T) []ComparedStore {
 		},
 		{
 			ID: "port", Kind: "swift",
-			Glance:  append(glanceSwift("port"), "swift_store_auth_version=1", "swift_store_auth_url="+swift.AuthURL, "swift_store_user="+swift.User, "swift_store_key="+swift.Key),
+			Glance:  append(glanceSwift("port"), "swift_store_auth_version=1", "swift_store_auth_address="+swift.AuthURL, "swift_store_user="+swift.User, "swift_store_key="+swift.Key),
 			Glimpse: append(ourSwift("port"), "auth_version=1", "auth_url="+swift.AuthURL, "user="+swift.User, "key="+swift.Key, "conditional_put=false"),
 			In:      SwiftObjects(swift, "port"), Pieces: segments(swift, "port"),
 			Old: []LocationForm{{From: "img%3Aswift:", To: "img:swift:"}, {}},
