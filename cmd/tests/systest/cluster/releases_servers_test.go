@@ -55,7 +55,7 @@ func checkReadingCommands(t *testing.T, n *testenv.Node, id string) {
 }
 
 // changelogStep matches a command or a setting in CHANGELOG.md.
-var changelogStep = regexp.MustCompile("`(?:glimpse ([^`]+)|([a-z_.]+): ([^`]+))`")
+var changelogStep = regexp.MustCompile("`(?:glimpse ([^`]+)|([\\w.]+): ([^`]+))`")
 
 // checkChangelog tries the commands and settings that the changelog names for the versions after a release.
 func checkChangelog(t *testing.T, n *testenv.Node, version string) {
