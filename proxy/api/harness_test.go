@@ -145,8 +145,10 @@ func buildNode(t *testing.T, more []origin.Store, quotas quota.Config, change fu
 	testkit.Must(t, err)
 	source := origin.New(origin.Config{Registry: n.registry, Images: registry.WithHeldImages(n.registry, n.registry), Stores: stores, Secret: []byte("s"), Share: "verified", Geometry: smallGeometry})
 	limit := hashing.NewLimit(2)
-	n.hasher = hashing.New(hashing.Config{Registry: n.registry, Resolver: source.Resolver, Reader: source.Reader,
-		Stores: stores, Cache: f, Limit: limit, Geometry: smallGeometry, HashAlgo: "sha512"})
+	n.hasher = hashing.New(hashing.Config{
+		Registry: n.registry, Resolver: source.Resolver, Reader: source.Reader,
+		Stores: stores, Cache: f, Limit: limit, Geometry: smallGeometry, HashAlgo: "sha512",
+	})
 	quotas.Registry = n.registry
 	n.stores, n.quotas = stores, quota.New(quotas)
 	svc, err := operations.New(operations.Config{

@@ -136,8 +136,10 @@ func (n *node) start() {
 		Registry: n.writes, Images: n.leases, Stores: stores, NodeID: "n1", Secret: []byte("secret"), Share: n.options.Share, Geometry: g,
 	})
 	limit := hashing.NewLimit(2)
-	n.hasher = hashing.New(hashing.Config{Registry: n.writes, Resolver: n.source.Resolver, Reader: n.source.Reader,
-		Stores: stores, Cache: n, Limit: limit, Geometry: g, HashAlgo: "sha512", LeaseTime: 3 * time.Hour})
+	n.hasher = hashing.New(hashing.Config{
+		Registry: n.writes, Resolver: n.source.Resolver, Reader: n.source.Reader,
+		Stores: stores, Cache: n, Limit: limit, Geometry: g, HashAlgo: "sha512", LeaseTime: 3 * time.Hour,
+	})
 	svc, err := operations.New(operations.Config{
 		Registry: n.writes, Resolver: n.source.Resolver, Reader: n.source.Reader,
 		Stores: stores, Cache: n, Hashing: n.hasher, HashLimit: limit, Geometry: g, Limits: image.DefaultLimits(),
