@@ -45,7 +45,8 @@
 //
 // No layer limits the total time, and a read that gets data never gives up. These are the longest times until a read
 // without any data fails, with the default keys. A Judge that finds the store down ends the read earlier.
-// TestFailedReadEndsWithinDocumentedTime in proxy/images/origin checks them, from the cache of the owner down to the driver.
+// TestFailedReadEndsWithinDocumentedTime in proxy/images/origin checks them, from the cache of the owner down
+// to the driver.
 //
 //	The store                 1 location   2 locations
 //	refuses at once           5s           10s

@@ -105,7 +105,9 @@ type keepingTenantStore struct {
 	tenants TenantStore
 }
 
-func (s keepingTenantStore) CreateAsUser(ctx context.Context, token secret.Text, key string, size int64) (Writer, error) {
+func (s keepingTenantStore) CreateAsUser(
+	ctx context.Context, token secret.Text, key string, size int64,
+) (Writer, error) {
 	return createNew(key, func() (Writer, error) { return s.tenants.CreateAsUser(ctx, token, key, size) })
 }
 

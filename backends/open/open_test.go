@@ -26,7 +26,8 @@ func TestUnknownKeysAreRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.Driver.(*file.Driver).Paths[0].Path != filepath.Join(dir, "images") || c.RateLimit != 1<<20 || !c.IsNodeLocal() {
+	if c.Driver.(*file.Driver).Paths[0].Path != filepath.Join(dir, "images") || c.RateLimit != 1<<20 ||
+		!c.IsNodeLocal() {
 		t.Errorf("got %+v", c)
 	}
 	s, err := Open(t.Context(), "main", c)
@@ -130,7 +131,9 @@ func TestNoModeIsReadInTheWrongBase(t *testing.T) {
 		}
 		return c.Driver.(*file.Driver).FilePerm, nil
 	}
-	usual := []file.Mode{0o400, 0o440, 0o444, 0o600, 0o604, 0o640, 0o644, 0o660, 0o664, 0o666, 0o700, 0o750, 0o755, 0o775}
+	usual := []file.Mode{
+		0o400, 0o440, 0o444, 0o600, 0o604, 0o640, 0o644, 0o660, 0o664, 0o666, 0o700, 0o750, 0o755, 0o775,
+	}
 	for _, mode := range usual {
 		for _, form := range []string{"%d", "%o", "0%o", "'%o'"} {
 			if got, err := read(fmt.Sprintf(form, mode)); got != mode || err != nil {
@@ -169,7 +172,8 @@ func keys(t *testing.T, text string) map[string]any {
 
 func TestFractionsAreRefusedWhereWholeNumbersAreNeeded(t *testing.T) {
 	for _, key := range []string{"retries", "weight", "max_streams"} {
-		_, err := Decode("main", map[string]any{"type": "file", "path": "images", key: 1.5}, driver.Dirs{Data: t.TempDir()})
+		_, err := Decode("main", map[string]any{"type": "file", "path": "images", key: 1.5},
+			driver.Dirs{Data: t.TempDir()})
 		if err == nil || !strings.Contains(err.Error(), key+": it must be a whole number") {
 			t.Errorf("%s: 1.5: got error %v", key, err)
 		}

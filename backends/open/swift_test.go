@@ -15,7 +15,8 @@ func TestSwiftKeysAreDecodedAndChecked(t *testing.T) {
 		maps.Copy(all, more)
 		return all
 	}
-	c, err := Decode("obj", keys(map[string]any{"large_object_chunk_size": 200, "large_object_size": "2MiB"}), driver.Dirs{})
+	c, err := Decode("obj", keys(map[string]any{"large_object_chunk_size": 200, "large_object_size": "2MiB"}),
+		driver.Dirs{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +66,8 @@ func TestSwiftKeysAreDecodedAndChecked(t *testing.T) {
 			t.Errorf("%s: %v", want, err)
 		}
 	}
-	if c, err = Decode("obj", keys(map[string]any{"multi_tenant": true, "read_only": true}), driver.Dirs{}); err != nil {
+	c, err = Decode("obj", keys(map[string]any{"multi_tenant": true, "read_only": true}), driver.Dirs{})
+	if err != nil {
 		t.Fatal(err)
 	}
 	s, err = Open(t.Context(), "obj", c)

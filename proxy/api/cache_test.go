@@ -166,7 +166,9 @@ func TestQueuedImageIsListedUntilRemoved(t *testing.T) {
 // still copy its data from the others.
 func TestNewNodeCopiesDataAfterEarlierRemovals(t *testing.T) {
 	n := newNode(t, nil)
-	_, stop := n.runCachingUntil(caching.Config{Registry: n.registry, Images: n.registry, Cache: n.cache, Interval: 20 * time.Millisecond})
+	_, stop := n.runCachingUntil(caching.Config{
+		Registry: n.registry, Images: n.registry, Cache: n.cache, Interval: 20 * time.Millisecond,
+	})
 	testkit.Must(t, n.registry.RemoveCachedImages(t.Context(), "an earlier image"))
 	testkit.WaitUntil(t, "the removal is forgotten", func() bool {
 		purged, err := n.registry.PurgeCachingNodes(t.Context(), time.Hour)
@@ -323,7 +325,9 @@ func TestQueueReadsSmallImagesAtOnceAndLeavesTheRest(t *testing.T) {
 		testkit.Must(t, n.registry.QueueImage(t.Context(), id, 0))
 	}
 	release := n.origin.block()
-	_, stop := n.runCachingUntil(caching.Config{Registry: n.registry, Images: n.registry, Cache: n.cache, Interval: 20 * time.Millisecond})
+	_, stop := n.runCachingUntil(caching.Config{
+		Registry: n.registry, Images: n.registry, Cache: n.cache, Interval: 20 * time.Millisecond,
+	})
 	testkit.WaitUntil(t, "the reads have begun", func() bool { return n.origin.blockedReads.Load() >= atOnce })
 	if _, ok, err := n.registry.ClaimCacheJob(t.Context(), "", 0); !ok {
 		t.Errorf("no job is left for another node: %v", err)

@@ -25,7 +25,9 @@ func listMembers(r *request) error {
 		return err
 	}
 	mayReadMembers := r.caller.allows("get_member", m)
-	all = slices.DeleteFunc(all, func(x image.Member) bool { return !mayReadMembers || !r.caller.canSeeMember(m, x.MemberID) })
+	all = slices.DeleteFunc(all, func(x image.Member) bool {
+		return !mayReadMembers || !r.caller.canSeeMember(m, x.MemberID)
+	})
 	return r.respondJSON(fasthttp.StatusOK, view.Members(all))
 }
 

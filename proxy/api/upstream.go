@@ -105,7 +105,9 @@ func downloadFromUpstream(r *request) error {
 	r.caller.Identity = caller
 	id, _ := r.http.UserValue("id").(string)
 	wait := meter.Begin(r.ctx, meter.Database)
-	f, ok, err := r.server.cfg.Upstream.Downloads.File(r.ctx, upstream.Download{ImageID: id, Caller: caller, Header: r.headers()})
+	f, ok, err := r.server.cfg.Upstream.Downloads.File(r.ctx, upstream.Download{
+		ImageID: id, Caller: caller, Header: r.headers(),
+	})
 	wait.End()
 	if err != nil {
 		return err
@@ -143,7 +145,8 @@ func readFromUpstream(r *request) error {
 	}
 	r.caller.Identity = caller
 	wait := meter.Begin(r.ctx, meter.Database)
-	resp, ok, err := r.server.cfg.Upstream.Responses.Read(r.ctx, upstream.Request{Target: target, Header: r.headers()}, caller)
+	resp, ok, err := r.server.cfg.Upstream.Responses.Read(r.ctx,
+		upstream.Request{Target: target, Header: r.headers()}, caller)
 	wait.End()
 	if err != nil {
 		return err

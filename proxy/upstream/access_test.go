@@ -391,7 +391,8 @@ func TestRecordsOfCachedImages(t *testing.T) {
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, record) }))
 		s, err := New(Config{URL: srv.URL, Transport: &http.Transport{}})
 		testkit.Must(t, err)
-		if _, err := s.Downloads.permissions.fetchRecord(t.Context(), imageID, sender{credentials: http.Header{}}); !errors.Is(err, want) {
+		_, err = s.Downloads.permissions.fetchRecord(t.Context(), imageID, sender{credentials: http.Header{}})
+		if !errors.Is(err, want) {
 			t.Errorf("%s: %v", record, err)
 		}
 		s.Close()

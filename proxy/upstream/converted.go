@@ -74,7 +74,9 @@ func (d *Disks) ForGuests(ctx context.Context, m image.Image) image.Image {
 	d.images.ifKnown(m.ID, func(m *imageState) { known = m.diskSource })
 	if known.converted != f.Key() || time.Since(known.since) > checkInterval {
 		known = diskSource{converted: f.Key(), record: f.record, since: time.Now()}
-		answer, err := d.nodes.askAll(ctx, lookupTimeout, question{Kind: askFormerFile, Image: m.ID, Converted: &f.record})
+		answer, err := d.nodes.askAll(ctx, lookupTimeout, question{
+			Kind: askFormerFile, Image: m.ID, Converted: &f.record,
+		})
 		if former := (record{}); err == nil && json.Unmarshal(answer, &former) == nil {
 			known.record = former
 		}

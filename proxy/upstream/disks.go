@@ -156,7 +156,9 @@ func (d *Disks) HoldImage(ctx context.Context, imageID, host string, withdrawn b
 	if err := registry.CheckText("The name of the host", host, 255); err != nil {
 		return err
 	}
-	_, err := d.nodes.askAll(ctx, electionTimeout, question{Kind: askHold, Image: imageID, Host: host, IsHeld: withdrawn})
+	_, err := d.nodes.askAll(ctx, electionTimeout, question{
+		Kind: askHold, Image: imageID, Host: host, IsHeld: withdrawn,
+	})
 	if err != nil {
 		return noDisk(err)
 	}

@@ -274,8 +274,8 @@ func (c imageCall) awaitQueued(ctx context.Context, want bool) {
 func (c imageCall) removeExpectedHash(ctx context.Context) {
 	patch := fmt.Sprintf(`[{"op": "remove", "path": "/%s"}]`, image.ExpectedHashProperty)
 	if code, err := c.send(ctx, http.MethodPatch, "/v2/images/"+c.id, patch, nil); code != http.StatusOK {
-		c.forwarder.cfg.Log.Warn("an uploaded image keeps the property glimpse_expected_hash, because the upstream service "+
-			"has not removed it", "image", c.id, "status", code, "error", err)
+		c.forwarder.cfg.Log.Warn("an uploaded image keeps the property glimpse_expected_hash, because the upstream "+
+			"service has not removed it", "image", c.id, "status", code, "error", err)
 	}
 }
 

@@ -181,7 +181,9 @@ func newTestNode(t *testing.T, g *glance, id string, peers Peers) *node {
 	testkit.Must(t, err)
 	store, err := cachestore.Open(t.Context(), cachestore.Config{Geometry: geometry, Memory: 200 * geometry.ChunkSize, ReadAhead: 4, FetchStreams: 2})
 	testkit.Must(t, err)
-	s.Cached.Bind(clientCache{store, store.NewLevel("client", store.NewLevel("zone", store.NewLevel("home", s.Readers)))})
+	s.Cached.Bind(clientCache{
+		store, store.NewLevel("client", store.NewLevel("zone", store.NewLevel("home", s.Readers))),
+	})
 	n := &node{Service: s, cfg: s.Client.cfg, t: t, id: id, cache: store}
 	t.Cleanup(func() {
 		if err := store.Close(context.Background()); err != nil {

@@ -17,7 +17,8 @@ func otherID(i int) string { return fmt.Sprintf("22222222-2222-4222-8222-%012d",
 func (n *node) useOtherImages() {
 	for i := range maxImages {
 		for range 3 {
-			n.Downloads.permissions.remember(accessKey{image: otherID(i)}, record{ID: otherID(i), Size: 1}, time.Now(), time.Now(), sender{})
+			n.Downloads.permissions.remember(accessKey{image: otherID(i)}, record{ID: otherID(i), Size: 1},
+				time.Now(), time.Now(), sender{})
 		}
 	}
 }
@@ -81,7 +82,8 @@ func TestRequestsWithoutPermissionDisplaceNoImage(t *testing.T) {
 	if !n.isPermitted("good") {
 		t.Error("the permission is lost")
 	}
-	if n.Forwarder.BeginUpload(t.Context(), otherID(maxImages+maxUploads-1), registry.UploadRequest{ID: "req", Size: -1}) == nil {
+	if n.Forwarder.BeginUpload(t.Context(), otherID(maxImages+maxUploads-1),
+		registry.UploadRequest{ID: "req", Size: -1}) == nil {
 		t.Error("the last upload is forgotten")
 	}
 }

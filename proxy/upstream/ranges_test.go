@@ -274,7 +274,8 @@ func TestCopyLeavesFreeSpace(t *testing.T) {
 	}
 	_, total := n.Copies.folder.freeSpace(t.Context())
 	for _, size := range []int64{1 << 60, total} {
-		if err := n.Copies.reserveSpace(t.Context(), file, size); !errors.Is(err, unix.ENOSPC) || hasCopy() != (size > total) {
+		if err := n.Copies.reserveSpace(t.Context(), file, size); !errors.Is(err, unix.ENOSPC) ||
+			hasCopy() != (size > total) {
 			t.Errorf("%d bytes: %v; the copy that nobody reads exists: %v", size, err, hasCopy())
 		}
 	}

@@ -78,7 +78,8 @@ func TestNodeWithoutLinksReadsItselfOrBlamesItsLinks(t *testing.T) {
 	g := newGlance(t, 1<<20)
 	for _, id := range []string{"n2", "n3"} { // a coordinator, and another node
 		n := newTestNode(t, g, id, cutPeers{})
-		if _, err := n.Readers.findReader(t.Context(), question{Image: imageID}); !errors.Is(err, chunk.ErrUnavailable) {
+		_, err := n.Readers.findReader(t.Context(), question{Image: imageID})
+		if !errors.Is(err, chunk.ErrUnavailable) {
 			t.Errorf("%s without a token: %v", id, err)
 		}
 		if got, err := n.read("good", 0, -1); err != nil || got != g.data {

@@ -299,7 +299,8 @@ func TestCredentialsAreForgotten(t *testing.T) {
 	r := record{ID: imageID, Size: 1 << 20}
 	n.Downloads.permissions.remember(accessKey{image: imageID}, r, time.Now(), time.Now(), sender{credentials: http.Header{"X-Auth-Token": {"good"}}, expires: time.Now().Add(50 * time.Millisecond)})
 	testkit.WaitUntil(t, "the node can't read", func() bool { return n.Copies.readState(imageID, "") == cantRead })
-	if _, err := n.Copies.OpenCopy(t.Context(), r.object(dataPart, geometry), 0, 1); !errors.Is(err, chunk.ErrUnresolved) {
+	_, err := n.Copies.OpenCopy(t.Context(), r.object(dataPart, geometry), 0, 1)
+	if !errors.Is(err, chunk.ErrUnresolved) {
 		t.Error(err)
 	}
 }
@@ -373,14 +374,16 @@ func TestLinksLeadToNode(t *testing.T) {
 		}
 	}
 	// The Glance does not know that its own load balancer has TLS.
-	if got := string(s.Client.ReplaceLinks([]byte("http://cloud.example.org/v2/"), "https://n")); got != "https://n/v2/" {
+	got := string(s.Client.ReplaceLinks([]byte("http://cloud.example.org/v2/"), "https://n"))
+	if got != "https://n/v2/" {
 		t.Errorf("a node with TLS: %s", got)
 	}
 	// A load balancer in front of the node has TLS, and the Glance trusts its X-Forwarded-Proto.
 	behind, err := New(Config{URL: "http://10.0.0.11:9292", Transport: &http.Transport{}})
 	testkit.Must(t, err)
 	defer behind.Close()
-	if got := string(behind.Client.ReplaceLinks([]byte("https://10.0.0.11:9292/v2/"), "http://n")); got != "https://n/v2/" {
+	got = string(behind.Client.ReplaceLinks([]byte("https://10.0.0.11:9292/v2/"), "http://n"))
+	if got != "https://n/v2/" {
 		t.Errorf("behind TLS: %s", got)
 	}
 }
@@ -476,7 +479,9 @@ func (zeroBody) Close() error                         { return nil }
 
 // All clients of an image can reach its end at the same time.
 func TestCheckOfLargeImageNeedsLittleMemory(t *testing.T) {
-	d := &Downloads{cfg: &settings{Geometry: geometry}, cached: &CachedData{cache: hugeImage{}}, images: newImageTable()}
+	d := &Downloads{
+		cfg: &settings{Geometry: geometry}, cached: &CachedData{cache: hugeImage{}}, images: newImageTable(),
+	}
 	f := File{downloads: d, record: record{ID: imageID, Size: 1 << 20 * geometry.ChunkSize}} // its digests have 32 MB
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

@@ -32,7 +32,8 @@ type Object struct {
 func (o Object) Place() (server, container string) { return o.server, o.container }
 
 // IsTwin reports whether two locations have the same key, and the same type of store or one bucket with two protocols.
-// Stores move and get new names, so only the stores can tell whether twins are one object; see package proxy/images/twins.
+// Stores move and get new names, so only the stores can tell whether twins are one object; see package
+// proxy/images/twins.
 func (l Location) IsTwin(o Location) bool {
 	a, b := ParseObject(l.URL), ParseObject(o.URL)
 	//mutate:replace proxy/images/twins.TestOneBucketWithTwoProtocolsHasOneObject || a.bucket() != "" => || false

@@ -31,7 +31,8 @@ func answers(ctx context.Context, images registry.Images, r registry.Registry, i
 func (s *site) expectAnswersOfDatabase(id string, location int64, when string) {
 	s.t.Helper()
 	ctx, cut := s.t.Context(), s.cutOff()
-	got, want := answers(ctx, s.newCache(cut), cut, id, location), answers(ctx, s.db.DB.Images, s.db.DB.Registry, id, location)
+	got := answers(ctx, s.newCache(cut), cut, id, location)
+	want := answers(ctx, s.db.DB.Images, s.db.DB.Registry, id, location)
 	if !reflect.DeepEqual(got, want) {
 		s.t.Errorf("%s:\ngot  %+v\nwant %+v", when, got, want)
 	}
@@ -278,7 +279,8 @@ func TestOutageUndoesNoChangeThatWasRead(t *testing.T) {
 	for i, change := range []string{"SELECT 1", "UPDATE image_members SET deleted = 1", "UPDATE images SET visibility = 'private'", "UPDATE images SET deleted = 1"} {
 		s.compare()
 		s.exec(change)
-		answers(t.Context(), s.newCache(s.db.DB.Images), s.WithFallback(s.db.DB.Registry, func() bool { return true }), id, location)
+		answers(t.Context(), s.newCache(s.db.DB.Images),
+			s.WithFallback(s.db.DB.Registry, func() bool { return true }), id, location)
 		s.expect(id, i == 0, change)
 	}
 }

@@ -156,18 +156,22 @@ func TestOnlyWaitingJobsHaveAPlace(t *testing.T) {
 			" LEFT JOIN glimpse_copy_jobs j ON j.location_id = l.id AND j.image_id = l.image_id AND j.state IN ('planned', 'requested')", want)
 	}
 	for id, stores := range [][]string{{"z", "y", "x"}, {"z", "y", "w"}} {
-		updateImports(t, db.Registry, dbtest.CreateImage(t, db.Registry, imageInStores(fmt.Sprint(id))).ID, func(x *registry.Imports) {
-			for _, store := range stores {
-				x.Jobs = append(x.Jobs, &registry.CopyJob{Store: store, State: registry.CopyPlanned})
-			}
-			x.Jobs = append(x.Jobs, &registry.CopyJob{Store: "rule", State: registry.CopyByRule})
-		})
+		updateImports(t, db.Registry, dbtest.CreateImage(t, db.Registry, imageInStores(fmt.Sprint(id))).ID,
+			func(x *registry.Imports) {
+				for _, store := range stores {
+					x.Jobs = append(x.Jobs, &registry.CopyJob{Store: store, State: registry.CopyPlanned})
+				}
+				x.Jobs = append(x.Jobs, &registry.CopyJob{Store: "rule", State: registry.CopyByRule})
+			})
 	}
 	updateImports(t, db.Registry, "0", func(x *registry.Imports) { x.Job("z").State = registry.CopyRequested })
 	checkPlaces("0/z,0/y,0/x,1/z,1/y,1/w")
 	testkit.Must(t, db.write(t.Context(), "test", func(w *writer) error { w.movePlacesToEnd("0"); return nil }))
 	checkPlaces("1/z,1/y,1/w,0/z,0/y,0/x")
-	updateImports(t, db.Registry, "1", func(x *registry.Imports) { x.RemoveJob("z"); x.Job("y").State = registry.CopyFailed })
+	updateImports(t, db.Registry, "1", func(x *registry.Imports) {
+		x.RemoveJob("z")
+		x.Job("y").State = registry.CopyFailed
+	})
 	checkPlaces("1/w,0/z,0/y,0/x")
 	dbtest.CheckRows(t, db.pool, listJobs+" WHERE image_id = '1'", "1/y/failed 1/w/planned 1/rule/rule")
 

@@ -137,7 +137,9 @@ func testHoldDuringRemovalKeepsData(t *testing.T, dsns []string) {
 				gone, err = two.Disks.RemoveHolds(t.Context(), id)
 			}
 		} else {
-			gone, err = two.Images.Update(t.Context(), id, func(m *image.Image) error { return m.SetStatus(image.Deleted) })
+			gone, err = two.Images.Update(t.Context(), id, func(m *image.Image) error {
+				return m.SetStatus(image.Deleted)
+			})
 		}
 		wg.Wait()
 		if err != nil || (held == nil) != (len(gone.Locations) == 0) {

@@ -162,7 +162,8 @@ func TestOutdatedPlansAreApplied(t *testing.T) {
 	for _, tag := range []string{"main", "far", "main"} { // needs a note, a job, and the end of the job
 		m := updateImage(t, db.Registry, "a", func(m *image.Image) { m.Tags = []string{tag} })
 		for _, want := range []bool{true, false} {
-			if plans, err := db.Keeping.PlanCopies(ctx, tagRules{}, []image.Image{m}); err != nil || plans[0].Outdated != want {
+			if plans, err := db.Keeping.PlanCopies(ctx, tagRules{}, []image.Image{m}); err != nil ||
+				plans[0].Outdated != want {
 				t.Errorf("%s: %+v, %v, want outdated = %v", tag, plans, err, want)
 			}
 			testkit.Must(t, db.Keeping.ApplyKeepRules(ctx, tagRules{}, "a"))
@@ -194,7 +195,8 @@ func TestFailedQueryOfCopiesIsNoEmptyAnswer(t *testing.T) {
 	check(update(), db.Nodes.ForgetStore(ctx, "far"), db.Keeping.SaveKeepState(ctx, ""), db.Keeping.ForEachChangedImage(ctx, changes, nil), db.Settings.ForgetRestore(ctx),
 		errorOf(db.Keeping.PlanCopies(ctx, tagRules{}, []image.Image{m})), errorOf(db.ImportTasks.DueCopies(ctx, registry.CopyQuery{Stores: []string{"far"}})),
 		errorOf(db.Keeping.CountRuleJobs(ctx)), errorOf(db.Keeping.RuleRecords(ctx)), errorOf(db.Keeping.KeepState(ctx)), errorOf(db.Keeping.BookTransfer(ctx, "site", 1, 1)),
-		errorOf(db.Nodes.StoreRecords(ctx)), errorOf(db.Nodes.StoreWorkers(ctx, "far")), errorOf(db.Settings.IsRestored(ctx)))
+		errorOf(db.Nodes.StoreRecords(ctx)), errorOf(db.Nodes.StoreWorkers(ctx, "far")),
+		errorOf(db.Settings.IsRestored(ctx)))
 	dbtest.ExecAll(t, db.pool, "DROP TABLE image_locations")
 	check(db.Keeping.ForEachChangedImage(ctx, changes, nil), errorOf(db.Keeping.ChangesFromNow(ctx)), errorOf(db.seemsLoaded(ctx, "image_locations")))
 }

@@ -9,9 +9,9 @@ import (
 )
 
 // An operator can replace an object by one of the same size, and write the new hashes into the record. Usually the hash
-// that Glimpse has computed shows this; see proxy/images/origin. But old records have only a checksum, and some data is not
-// hashed yet. For such locations, glimpse_location_checksum has the checksum with which they were pinned. With another
-// checksum, the pin and the hash count as missing, so the data gets a new cache key.
+// that Glimpse has computed shows this; see proxy/images/origin. But old records have only a checksum, and some data is
+// not hashed yet. For such locations, glimpse_location_checksum has the checksum with which they were pinned. With
+// another checksum, the pin and the hash count as missing, so the data gets a new cache key.
 
 // lacksCommonHash selects the images ri whose record can't contradict a computed hash of the location l.
 func (db *core) lacksCommonHash() string {

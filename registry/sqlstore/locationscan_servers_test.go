@@ -33,7 +33,8 @@ func TestManyDeletionsShareOneScan(t *testing.T) {
 	ctx := registry.WithBulkDeletion(t.Context())
 	rows := countRowsRead(t, db, func() {
 		for i := range deleted {
-			if may, err := db.Deletions.ReapUpload(ctx, fmt.Sprint("i", i)); err != nil || may != registry.DeleteObject {
+			if may, err := db.Deletions.ReapUpload(ctx, fmt.Sprint("i", i)); err != nil ||
+				may != registry.DeleteObject {
 				t.Fatal(may, err)
 			}
 		}

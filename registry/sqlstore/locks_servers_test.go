@@ -77,11 +77,12 @@ func testDefinitionOfOtherServerIsNotLost(t *testing.T, dsns []string) {
 			return *n.Objects[0].Description == "b"
 		})
 	})
-	got, err := a.Metadefs.UpdateNamespace(t.Context(), created.Name, registry.MetadefObjects, func(n *metadef.Namespace) error {
-		changeOnOtherServer()
-		addWriter(n, "a")
-		return nil
-	})
+	got, err := a.Metadefs.UpdateNamespace(t.Context(), created.Name, registry.MetadefObjects,
+		func(n *metadef.Namespace) error {
+			changeOnOtherServer()
+			addWriter(n, "a")
+			return nil
+		})
 	testkit.Must(t, err)
 	if writers := *got.Objects[0].Description; writers != "ba" {
 		t.Errorf("the writers are %q, want ba", writers)

@@ -53,7 +53,10 @@ func testCostOfTagsAndMembersDoesNotGrow(t *testing.T, url string) {
 		}
 	}
 	change := func(limit int, fn func(m *image.Image)) error {
-		_, err := db.Images.UpdateTag(t.Context(), m.ID, "name 7", limit, func(m *image.Image) error { fn(m); return nil })
+		_, err := db.Images.UpdateTag(t.Context(), m.ID, "name 7", limit, func(m *image.Image) error {
+			fn(m)
+			return nil
+		})
 		return err
 	}
 	if err := change(0, func(m *image.Image) { m.Tags = nil }); err != nil {

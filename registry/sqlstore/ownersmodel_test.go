@@ -306,7 +306,8 @@ func (c *modelCloud) checkOriginal() {
 	if hasOwner || c.crashed.IsZero() {
 		c.t.Fatal("the original has stopped deleting")
 	}
-	if reason, err := c.db.Owners.CheckOwners(c.t.Context()); err != nil || !errors.Is(reason, registry.ErrCopiedDatabase) {
+	if reason, err := c.db.Owners.CheckOwners(c.t.Context()); err != nil ||
+		!errors.Is(reason, registry.ErrCopiedDatabase) {
 		c.t.Fatalf("the pause has the reason %v, %v", reason, err)
 	}
 	c.note("claim")

@@ -18,7 +18,8 @@ func TestReaperGetsNoPermissionForNeededData(t *testing.T) {
 		expectKept := func(name, token string, state registry.UploadState) {
 			may, err := db.Deletions.ReapUpload(ctx, token)
 			testkit.Must(t, err)
-			if up, _, err := db.Uploads.LoadUpload(ctx, token); err != nil || may != registry.KeepObject || up.State != state {
+			if up, _, err := db.Uploads.LoadUpload(ctx, token); err != nil || may != registry.KeepObject ||
+				up.State != state {
 				t.Errorf("%s: the permission is %d, and the upload is %s: %v", name, may, up.State, err)
 			}
 		}

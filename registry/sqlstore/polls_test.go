@@ -25,10 +25,15 @@ func TestPollsWithoutWorkBeginNoTransaction(t *testing.T) {
 		testkit.Must(t, db.Owners.Attend(ctx))
 		testkit.Must(t, db.Nodes.SaveHeartbeat(ctx, registry.NodeRow{ID: "node", Epoch: 1, TTL: time.Minute}))
 		for name, poll := range map[string]func() (bool, error){
-			"hashes":  func() (ok bool, err error) { _, ok, err = db.Hashes.ClaimHashJob(ctx, time.Hour); return },
-			"cache":   func() (ok bool, err error) { _, ok, err = db.Caches.ClaimCacheJob(ctx, "zone", time.Hour); return },
-			"events":  func() (bool, error) { return db.Events.ClaimTarget(ctx, "bus", "node", time.Hour) },
-			"imports": func() (bool, error) { return db.ImportTasks.HasDueImports(ctx, []string{"main"}, []string{"node"}) },
+			"hashes": func() (ok bool, err error) { _, ok, err = db.Hashes.ClaimHashJob(ctx, time.Hour); return },
+			"cache": func() (ok bool, err error) {
+				_, ok, err = db.Caches.ClaimCacheJob(ctx, "zone", time.Hour)
+				return
+			},
+			"events": func() (bool, error) { return db.Events.ClaimTarget(ctx, "bus", "node", time.Hour) },
+			"imports": func() (bool, error) {
+				return db.ImportTasks.HasDueImports(ctx, []string{"main"}, []string{"node"})
+			},
 		} {
 			if ok, err := poll(); ok || err != nil {
 				t.Errorf("%s: %t, %v", name, ok, err)
@@ -45,7 +50,8 @@ func TestHeartbeatAfterLoadedDumpListsNodeFirst(t *testing.T) {
 		sendBeat(t, db, "node")
 		dbtest.ExecAll(t, db.pool, "DELETE FROM glimpse_members WHERE node = 'node'")
 		sendBeat(t, db, "node")
-		if s, err := db.readStanding(t.Context(), db.pool, db.Owners.newUser("node")); err != nil || !s.runs || s.confirmed {
+		if s, err := db.readStanding(t.Context(), db.pool, db.Owners.newUser("node")); err != nil || !s.runs ||
+			s.confirmed {
 			t.Errorf("%+v, %v", s, err)
 		}
 	})

@@ -30,7 +30,8 @@ func TestFailedReadEndsTransaction(t *testing.T) {
 func TestImageHasTimeAfterItsLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t)})
-		a, b := dbtest.CreateImage(t, db.Registry, dbtest.NewQueuedImage()), dbtest.CreateImage(t, db.Registry, dbtest.NewQueuedImage())
+		a := dbtest.CreateImage(t, db.Registry, dbtest.NewQueuedImage())
+		b := dbtest.CreateImage(t, db.Registry, dbtest.NewQueuedImage())
 		testkit.Must(t, db.write(t.Context(), "test", func(w *writer) error {
 			_, err := w.lockRow(a.ID)
 			testkit.Must(t, err)

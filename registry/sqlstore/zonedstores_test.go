@@ -51,9 +51,10 @@ func TestStoreIsForgottenOnlyWithoutRunningNodes(t *testing.T) {
 		testkit.Must(t, db.Nodes.RecordStores(ctx, "n", []registry.StoreRecord{{Store: "a", Epoch: 1}, {Store: "b", Epoch: 1}}))
 		rules := []registry.RuleRecord{{Store: "a", Node: "n", Rules: "{}"}, {Store: "b", Node: "n", Rules: "{}"}}
 		testkit.Must(t, db.Keeping.RecordRules(ctx, rules, nil))
-		updateImports(t, db.Registry, dbtest.CreateImage(t, db.Registry, dbtest.NewQueuedImage()).ID, func(x *registry.Imports) {
-			x.Jobs = []*registry.CopyJob{{Store: "a", State: registry.CopyByRule}, {Store: "b", State: registry.CopyByRule}}
-		})
+		updateImports(t, db.Registry, dbtest.CreateImage(t, db.Registry, dbtest.NewQueuedImage()).ID,
+			func(x *registry.Imports) {
+				x.Jobs = []*registry.CopyJob{{Store: "a", State: registry.CopyByRule}, {Store: "b", State: registry.CopyByRule}}
+			})
 		if err := db.Nodes.ForgetStore(ctx, "a"); image.KindOf(err) != image.Conflict {
 			t.Errorf("with a running node: %v", err)
 		}
@@ -104,7 +105,8 @@ func TestStoresAndNodesKeepRecordsOfOthers(t *testing.T) {
 		ctx := t.Context()
 		record := func(node, store, want string) {
 			t.Helper()
-			testkit.Must(t, db.Nodes.RecordStores(ctx, node, []registry.StoreRecord{{Store: store, InZone: true, Epoch: 1}}))
+			testkit.Must(t,
+				db.Nodes.RecordStores(ctx, node, []registry.StoreRecord{{Store: store, InZone: true, Epoch: 1}}))
 			all, err := db.Nodes.StoreRecords(ctx)
 			var got []string
 			for _, r := range all {
@@ -130,9 +132,10 @@ func TestStoresAndNodesKeepRecordsOfOthers(t *testing.T) {
 		if workers, err := db.Nodes.StoreWorkers(ctx, "a"); err != nil || len(workers) > 0 {
 			t.Errorf("the node of another store is a worker: %v, %v", workers, err)
 		}
-		updateImports(t, db.Registry, dbtest.CreateImage(t, db.Registry, imageInStores("i")).ID, func(x *registry.Imports) {
-			x.Jobs = []*registry.CopyJob{{Store: "a", State: registry.CopyRequested}}
-		})
+		updateImports(t, db.Registry, dbtest.CreateImage(t, db.Registry, imageInStores("i")).ID,
+			func(x *registry.Imports) {
+				x.Jobs = []*registry.CopyJob{{Store: "a", State: registry.CopyRequested}}
+			})
 		testkit.Must(t, db.Nodes.ForgetStore(ctx, "a"))
 		dbtest.CheckRows(t, db.pool, listJobs, "i/a/requested")
 	})

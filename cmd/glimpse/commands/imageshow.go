@@ -62,7 +62,8 @@ var firstAttributes = []string{
 // print draws no frame, because a hash is wider than most terminals.
 func (s shownImage) print(out io.Writer) {
 	row := func(name, value string) {
-		fmt.Fprintln(out, strings.TrimRight(fmt.Sprintf("%-20s %s", usertext.Line(name)+":", usertext.Line(value)), " "))
+		fmt.Fprintln(out,
+			strings.TrimRight(fmt.Sprintf("%-20s %s", usertext.Line(name)+":", usertext.Line(value)), " "))
 	}
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(s.Image)), func(name string) bool {
 		return slices.Contains(firstAttributes, name) || name == "self" || name == "file" || name == "schema"

@@ -150,7 +150,9 @@ func (f jsonFlag) printDifferences(
 	}
 	t := newTable(out, "id", "name", "size", "difference")
 	for _, r := range rows {
-		t.AppendRow([]any{usertext.Line(r.ID), usertext.Line(r.Name), humanize.IBytes(uint64(r.Size)), usertext.Line(r.Difference)})
+		t.AppendRow([]any{
+			usertext.Line(r.ID), usertext.Line(r.Name), humanize.IBytes(uint64(r.Size)), usertext.Line(r.Difference),
+		})
 	}
 	if len(rows) > 0 {
 		t.Render()

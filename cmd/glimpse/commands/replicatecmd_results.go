@@ -112,5 +112,6 @@ func (p *copyPrinter) printResult(c replicate.Comparison, id string, err error) 
 		return
 	}
 	_ = p.bar.Clear()
-	fmt.Fprintln(out, usertext.Line(fmt.Sprintf("%s (%s): %s", row.ID, row.Name, cmp.Or(row.Error, row.Result+details))))
+	fmt.Fprintln(out,
+		usertext.Line(fmt.Sprintf("%s (%s): %s", row.ID, row.Name, cmp.Or(row.Error, row.Result+details))))
 }

@@ -79,7 +79,8 @@ func (c usageCmd) print(out io.Writer, u activity.Usage) {
 			last = localTime(*m.LastDownload)
 		}
 		images.AppendRow([]any{
-			usertext.Line(m.ID), usertext.Line(m.Name), usertext.Line(m.Project), usertext.Line(m.Status), usertext.Bytes(m.Bytes),
+			usertext.Line(m.ID), usertext.Line(m.Name), usertext.Line(m.Project), usertext.Line(m.Status),
+			usertext.Bytes(m.Bytes),
 			usertext.Line(strings.Join(m.Stores, ", ")), m.Created.Local().Format(time.DateOnly), last,
 			usertext.Bytes(m.Staged),
 		})

@@ -60,7 +60,8 @@ func TestFactsShowFilesOfSharedFolder(t *testing.T) {
 	if err != nil || len(newest) != 1 || !strings.HasPrefix(newest[0].URL.Reveal(), "file://") {
 		t.Errorf("%v, %v", newest, err)
 	}
-	if young, err := n.db.Inventory.NewestLocations(t.Context(), time.Now().Add(-time.Hour), 5); err != nil || len(young) > 0 {
+	if young, err := n.db.Inventory.NewestLocations(t.Context(), time.Now().Add(-time.Hour), 5); err != nil ||
+		len(young) > 0 {
 		t.Errorf("%v, %v", young, err)
 	}
 	testkit.WaitUntil(t, "the facts have the marker "+file.MarkerName, func() bool {

@@ -176,7 +176,8 @@ func (s *imageService) openOperations(ctx context.Context) error {
 	s.operations, s.admin, err = s.stores.OpenOperations(operations.Config{
 		Registry: s.registry, Cache: s.reads, Hashing: s.hasher, HashLimit: s.hashLimit, HashAfterUpload: c.API.HashAfterUpload,
 		//mutate:replace TestDataOfDeletedImageStaysAsConfigured c.API.DelayedDelete => false
-		Certificates: certificates, Quotas: s.quotas, DelayedDelete: c.API.DelayedDelete, TempDir: c.DataDir, Log: s.log,
+		Certificates: certificates, Quotas: s.quotas, DelayedDelete: c.API.DelayedDelete,
+		TempDir: c.DataDir, Log: s.log,
 		Buffers: s.cache,
 	})
 	if err != nil {
@@ -251,7 +252,9 @@ type allCaches struct {
 }
 
 func (s *imageService) addServices(context.Context) error {
-	s.reaper = &registry.Reaper{Uploads: s.registry, Deleter: s.operations.Deleter, Log: s.log, Access: s.origin.Resolver.Reach()}
+	s.reaper = &registry.Reaper{
+		Uploads: s.registry, Deleter: s.operations.Deleter, Log: s.log, Access: s.origin.Resolver.Reach(),
+	}
 	s.work.repeated = slices.Concat(
 		maintenanceServices(s.config, s.db, s.stores.ReaperPass(s.reaper), s.operations.Deleter),
 		s.auditServices(), hashingServices(s.config, s.hasher),

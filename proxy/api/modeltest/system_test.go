@@ -121,7 +121,9 @@ func (w *system) upload(e *imageModel, b uploadBody) bool {
 	m, err := w.registry.Get(ctx, e.id)
 	testkit.Must(w.t, err)
 	before := w.faults.triggeredCount()
-	got, err := w.ops.Uploader.Upload(ctx, operations.Upload{Image: m, Body: b.reader(cancel), Announced: b.declaredSize})
+	got, err := w.ops.Uploader.Upload(ctx, operations.Upload{
+		Image: m, Body: b.reader(cancel), Announced: b.declaredSize,
+	})
 	complete := !b.endsWithError && (b.declaredSize < 0 || b.declaredSize == int64(len(b.data)))
 	switch {
 	case err == nil && e.status == image.Deleted:
@@ -147,7 +149,9 @@ func (w *system) uploadUnchecked(e *imageModel, b uploadBody) error {
 	defer cancel()
 	m, err := w.registry.Get(ctx, e.id)
 	if err == nil {
-		_, err = w.ops.Uploader.Upload(ctx, operations.Upload{Image: m, Body: b.reader(cancel), Announced: b.declaredSize})
+		_, err = w.ops.Uploader.Upload(ctx, operations.Upload{
+			Image: m, Body: b.reader(cancel), Announced: b.declaredSize,
+		})
 	}
 	return err
 }

@@ -52,7 +52,8 @@ func TestCachedImageWithRightHashGetsManifest(t *testing.T) {
 				if err != nil || !seg.IsComplete() {
 					t.Errorf("%v %v", seg, err)
 				}
-				if b.source.Resolver.IsCurrent(t.Context(), old) || !b.source.Resolver.IsCurrent(t.Context(), d.Object) {
+				if b.source.Resolver.IsCurrent(t.Context(), old) ||
+					!b.source.Resolver.IsCurrent(t.Context(), d.Object) {
 					t.Error("the old key is still current, or the new one is not")
 				}
 				gone := old

@@ -18,7 +18,8 @@ func TestSickNodeLosesNoLocation(t *testing.T) {
 	data := backendtest.MakeData(300)
 	b.source.SetPeers(origintest.HealthyPeer(data))
 	m := b.importing(data, sha512Of(data))
-	_, err := b.source.Resolver.ResolveLocation(t.Context(), m, m.Locations[0]) // in a cluster, another node finds the size
+	// In a cluster, another node finds the size.
+	_, err := b.source.Resolver.ResolveLocation(t.Context(), m, m.Locations[0])
 	testkit.Must(t, err)
 	f.StatErr, f.OpenErr = backends.ErrUnavailable, backends.ErrUnavailable
 	b.hashEntry(t.Context(), registry.Job{ImageID: m.ID, Tries: maxTries})

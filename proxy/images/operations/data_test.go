@@ -185,7 +185,8 @@ func TestPreferredStoresAreReadFirst(t *testing.T) {
 	p := newPair(t, nil)
 	m := p.twice(data, false)
 	p.light.StatErr = backends.ErrUnavailable
-	if d, err := p.Downloader.Data(t.Context(), m, "light"); err != nil || d.copies.Store.ID != "heavy" || p.light.Faults == 0 {
+	if d, err := p.Downloader.Data(t.Context(), m, "light"); err != nil || d.copies.Store.ID != "heavy" ||
+		p.light.Faults == 0 {
 		t.Errorf("the preferred store is unavailable: %v", err)
 	}
 }
@@ -247,7 +248,8 @@ func TestShareSettingSelectsCommonKeys(t *testing.T) {
 				testkit.Must(t, err)
 				d, err := b.Downloader.Data(t.Context(), m)
 				testkit.Must(t, err)
-				if seg, err := b.origin.Resolver.Segment(t.Context(), d.copies.Object.Key, 0, 1); err != nil || seg == nil {
+				if seg, err := b.origin.Resolver.Segment(t.Context(), d.copies.Object.Key, 0, 1); err != nil ||
+					seg == nil {
 					t.Errorf("no manifest under %s: %v", d.copies.Object.Key, err)
 				}
 				return d.copies.Object.Key

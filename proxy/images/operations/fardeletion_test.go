@@ -69,7 +69,8 @@ func TestWorkerSweepsOnlyIdleObjectsOfWritableStore(t *testing.T) {
 		for _, b := range []*bench{caller, far.worker} {
 			b.stores.ByID("main").ReadOnly = b == c.readOnly
 		}
-		if r, err := caller.Deleter.Sweep(t.Context(), c.idle); err != nil || r.Done != c.removed || far.calls != c.calls {
+		if r, err := caller.Deleter.Sweep(t.Context(), c.idle); err != nil || r.Done != c.removed ||
+			far.calls != c.calls {
 			t.Fatalf("%+v: %+v after %d calls, %v", c, r, far.calls, err)
 		}
 	}

@@ -254,7 +254,8 @@ func TestFormerFileIsReadableUntilItIsDeleted(t *testing.T) {
 	}
 	testkit.Must(t, b.Deleter.Delete(t.Context(), m))
 	b.reap()
-	if _, err := b.Downloader.BeforeConversion(t.Context(), m); !errors.Is(err, origin.ErrFormerFileGone) || b.store.Len() != 0 {
+	if _, err := b.Downloader.BeforeConversion(t.Context(), m); !errors.Is(err, origin.ErrFormerFileGone) ||
+		b.store.Len() != 0 {
 		t.Errorf("%v; %d objects", err, b.store.Len())
 	}
 }

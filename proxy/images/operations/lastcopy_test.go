@@ -66,7 +66,8 @@ func TestSilentStoreHidesNoOtherCopy(t *testing.T) {
 	p.stores.ByID("heavy").Backend = silentStore{p.heavy}
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.WaitLimit)
 	defer cancel()
-	if id, err := p.origin.Resolver.FindOtherCopy(ctx, m, image.Location{}); id != m.Locations[1].ID || ctx.Err() != nil {
+	if id, err := p.origin.Resolver.FindOtherCopy(ctx, m, image.Location{}); id != m.Locations[1].ID ||
+		ctx.Err() != nil {
 		t.Error(id, err, ctx.Err())
 	}
 }

@@ -176,7 +176,9 @@ func (c *movingCloud) check() (unused int, err error) {
 func (c *movingCloud) passDays() error {
 	_, err := c.Deleter.Scrub(c.t.Context(), -time.Hour)
 	testkit.Must(c.t, err)
-	reaper := registry.Reaper{Uploads: c.db, Deleter: c.Deleter, Access: c.origin.Resolver.Reach(), Log: slog.New(slog.DiscardHandler)}
+	reaper := registry.Reaper{
+		Uploads: c.db, Deleter: c.Deleter, Access: c.origin.Resolver.Reach(), Log: slog.New(slog.DiscardHandler),
+	}
 	c.db.ExpireUploadLeases()
 	_, _ = reaper.RunOnce(c.t.Context()) // the second run repeats what has failed
 	c.db.PassDays()

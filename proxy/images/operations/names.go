@@ -124,7 +124,8 @@ func CanRename(st *origin.Store) bool {
 
 // NeedsRename reports whether Glimpse has written the object of a location under a random name, which Rename can change.
 func (s *Copier) NeedsRename(m image.Image, l image.Location) bool {
-	return s.stores.IsReplaceable(m, l) && CanRename(s.stores.Of(l)) && !strings.EqualFold(origin.ObjectKey(l.URL), m.ID)
+	return s.stores.IsReplaceable(m, l) && CanRename(s.stores.Of(l)) &&
+		!strings.EqualFold(origin.ObjectKey(l.URL), m.ID)
 }
 
 // Rename gives the data of a location Glance's name. It writes a verified copy and replaces the location, like a repair.

@@ -133,7 +133,8 @@ func TestUploadBorrowsOnlyBeyondItsRoom(t *testing.T) {
 			b.Uploader.buffers = spare
 			m, err := b.upload(b.queued(nil), bytes.NewReader(data), int64(len(data)))
 			testkit.Must(t, err)
-			if b.cache.most != 63 || spare.most.Load() != want || spare.lent.Load() != 0 || b.Uploader.partBytes.Load() != 0 {
+			if b.cache.most != 63 || spare.most.Load() != want || spare.lent.Load() != 0 ||
+				b.Uploader.partBytes.Load() != 0 {
 				t.Errorf("%d buffers and %d borrowed ones, %d stay", b.cache.most, spare.most.Load(), spare.lent.Load())
 			}
 			if got, err := b.read(m); err != nil || !bytes.Equal(got, data) {

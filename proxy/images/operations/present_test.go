@@ -36,7 +36,8 @@ func TestCopyIsUnusedOnlyIfItsStoreSaysSo(t *testing.T) {
 		if err := b.Deleter.CheckUnused(t.Context(), m, "main"); (err == nil) != (i < 2) {
 			t.Errorf("%+v: %v", store, err)
 		}
-		if answers := b.Uploader.Answers(t.Context(), "main"); answers == errors.Is(store.err, backends.ErrUnavailable) {
+		answers := b.Uploader.Answers(t.Context(), "main")
+		if answers == errors.Is(store.err, backends.ErrUnavailable) {
 			t.Errorf("%+v: the store answers: %v", store, answers)
 		}
 	}

@@ -175,7 +175,9 @@ func TestReaperDeletesSeriesOfFailedNode(t *testing.T) {
 		if b.store.Len() != 2 {
 			t.Fatalf("%d objects wait", b.store.Len())
 		}
-		reaper := registry.Reaper{Uploads: b.reg, Deleter: b.Deleter, Access: b.origin.Resolver.Reach(), Log: b.Deleter.log}
+		reaper := registry.Reaper{
+			Uploads: b.reg, Deleter: b.Deleter, Access: b.origin.Resolver.Reach(), Log: b.Deleter.log,
+		}
 		if _, err := reaper.RunOnce(t.Context()); err != nil || b.store.Len() != 0 {
 			t.Errorf("%d objects are left: %v", b.store.Len(), err)
 		}

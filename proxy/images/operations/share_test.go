@@ -47,7 +47,9 @@ func TestUploadUsesAccountOfUser(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		m, err := b.Uploader.Upload(t.Context(), Upload{Image: m, Body: strings.NewReader("x"), Announced: 1, Token: token})
+		m, err := b.Uploader.Upload(t.Context(), Upload{
+			Image: m, Body: strings.NewReader("x"), Announced: 1, Token: token,
+		})
 		testkit.Must(t, err)
 		return m
 	}

@@ -291,7 +291,9 @@ func TestAcknowledgedUploadIsPublished(t *testing.T) {
 				defer leave()
 				b.reg.activated = func() { meanwhile(b, leave) }
 				data := backendtest.MakeData(1000)
-				m, err := b.Uploader.Upload(ctx, Upload{Image: b.queued(nil), Body: bytes.NewReader(data), Announced: -1})
+				m, err := b.Uploader.Upload(ctx, Upload{
+					Image: b.queued(nil), Body: bytes.NewReader(data), Announced: -1,
+				})
 				testkit.Must(t, err)
 				full := sha512.Sum512(data)
 				kept := b.cache.published[chunk.ContentKey("sha512", hex.EncodeToString(full[:]), 1000, "")]

@@ -99,7 +99,8 @@ func TestCopyAddsLocationWithCorrectData(t *testing.T) {
 	bad := bytes.Clone(data)
 	bad[999] ^= 1
 	b.store.Replace(object(other), bad)
-	if err := b.Copier.Copy(t.Context(), other, "second", nil); !errors.Is(err, origin.ErrBadData) || second.Len() != 1 {
+	if err := b.Copier.Copy(t.Context(), other, "second", nil); !errors.Is(err, origin.ErrBadData) ||
+		second.Len() != 1 {
 		t.Errorf("%v, %d objects", err, second.Len())
 	}
 	// A copy of a deleted image leaves no object.

@@ -56,7 +56,8 @@ func TestNodeWorksOnlyOnStoresThatItReaches(t *testing.T) {
 		if got, err := s.Resolver.DutyFor(t.Context(), image.LocationIn("main", "mem://m/x")); got != c.want || !errors.Is(err, c.err) {
 			t.Errorf("%s: duty %d, %v", name, got, err)
 		}
-		if got, err := s.Resolver.DutyFor(t.Context(), image.LocationIn("unknown", "mem://m/x")); got != NoDuty || err != nil {
+		if got, err := s.Resolver.DutyFor(t.Context(), image.LocationIn("unknown", "mem://m/x")); got != NoDuty ||
+			err != nil {
 			t.Errorf("%s: duty %d for an unknown store, %v", name, got, err)
 		}
 		r := s.Resolver.Reach()
@@ -90,7 +91,8 @@ func TestOthersReadOnlyAfterFaultOfSharedStore(t *testing.T) {
 	g := newGroup(t, nil)
 	for _, unshared := range []bool{false, true} {
 		for i, err := range []error{backends.ErrUnavailable, chunk.ErrNotFound, chunk.ErrChanged, chunk.ErrRange} {
-			if got := g.Reader.OthersMayRead(Resolved{Store: &Store{Unshared: unshared}}, err); got != (i == 0 && !unshared) {
+			got := g.Reader.OthersMayRead(Resolved{Store: &Store{Unshared: unshared}}, err)
+			if got != (i == 0 && !unshared) {
 				t.Errorf("own folder: %v, %v: got %v", unshared, err, got)
 			}
 		}

@@ -126,7 +126,9 @@ func TestNewKeyOfAnotherNodeOpensTheData(t *testing.T) {
 	b.hash(m, data)
 	hashed, err := b.Resolver.Resolve(t.Context(), m)
 	testkit.Must(t, err)
-	b.Resolver.resolved.Add(remembered.LocationID, resolvedEntry{Resolved: remembered, until: time.Now().Add(testkit.WaitLimit)})
+	b.Resolver.resolved.Add(remembered.LocationID, resolvedEntry{
+		Resolved: remembered, until: time.Now().Add(testkit.WaitLimit),
+	})
 	for _, o := range []chunk.Object{hashed.Object, remembered.Object} {
 		if got, err := b.stream(o, 0, -1); err != nil || !bytes.Equal(got, data) {
 			t.Errorf("%s: %d bytes, %v", o.Key, len(got), err)

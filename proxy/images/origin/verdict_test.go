@@ -190,7 +190,8 @@ func TestFailingReadsStopNoOtherCalls(t *testing.T) {
 		g.read(g.image)
 		time.Sleep(7 * time.Second)
 		g.expectVerdict(Verdict{Unusable: 1, Reads: Fails})
-		testkit.Must(t, g.Resolver.stores.ByID("main").Backend.Delete(t.Context(), Locator(g.other.ID, g.other.Locations[0])))
+		testkit.Must(t,
+			g.Resolver.stores.ByID("main").Backend.Delete(t.Context(), Locator(g.other.ID, g.other.Locations[0])))
 	})
 }
 

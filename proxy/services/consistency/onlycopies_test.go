@@ -61,10 +61,14 @@ func TestOnlyCopiesAreThoseThatNoRunningNodeCanRead(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	found, err := OnlyCopies{Registry: h.db.Inventory, Stores: stores, Running: []string{"running"}}.OnThisNode(ctx, "self")
+	found, err := OnlyCopies{
+		Registry: h.db.Inventory, Stores: stores, Running: []string{"running"},
+	}.OnThisNode(ctx, "self")
 	testkit.Must(t, err)
 	expect(found, "Glance-here", "also-stopped", "only-here", "twice-here")
-	found, err = OnlyCopies{Registry: h.db.Inventory, Stores: stores, Running: []string{"running", "self"}}.OnAbsentNodes(ctx)
+	found, err = OnlyCopies{
+		Registry: h.db.Inventory, Stores: stores, Running: []string{"running", "self"},
+	}.OnAbsentNodes(ctx)
 	testkit.Must(t, err)
 	expect(found, "only-stopped")
 }

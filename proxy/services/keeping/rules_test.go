@@ -40,7 +40,8 @@ func TestHypervisorChangesNoRules(t *testing.T) {
 	f.exec("UPDATE glimpse_keep_rules SET recorded = 0")
 	c.NodeID, c.Passive = "hypervisor", true
 	testkit.Must(t, New(c).Refresh(t.Context()))
-	if records, err := f.db.Keeping.RuleRecords(t.Context()); err != nil || len(records) != 1 || records[0].Node != "n1" {
+	if records, err := f.db.Keeping.RuleRecords(t.Context()); err != nil || len(records) != 1 ||
+		records[0].Node != "n1" {
 		t.Errorf("%+v, %v", records, err)
 	}
 }
@@ -51,7 +52,8 @@ func TestRuleEndsOnlyWithItsStore(t *testing.T) {
 	f.run(s)
 	f.exec("UPDATE glimpse_keep_rules SET recorded = 0")
 	testkit.Must(t, s.Exchange(t.Context()))
-	if records, err := f.db.Keeping.RuleRecords(t.Context()); err != nil || len(records) != 1 || records[0].Age > forgetAge {
+	if records, err := f.db.Keeping.RuleRecords(t.Context()); err != nil || len(records) != 1 ||
+		records[0].Age > forgetAge {
 		t.Errorf("the node has not renewed its rule: %+v, %v", records, err)
 	}
 	if state, err := f.db.Keeping.KeepState(t.Context()); state == "" {

@@ -328,7 +328,8 @@ func TestPreviewNamesWhatIsSkipped(t *testing.T) {
 	f.create("e-quota", "golden")
 	f.create("f-plain", "plain")
 	rules := f.node("n1", "west", golden).rules.Load()
-	all, err := Preview(t.Context(), f.db.Keeping, f.db.Images, rules, []string{"site"}, Limits{Locations: 2, Storage: 999})
+	all, err := Preview(t.Context(), f.db.Keeping, f.db.Images, rules, []string{"site"},
+		Limits{Locations: 2, Storage: 999})
 	testkit.Must(t, err)
 	want := []string{"skip somebody", "present", "skip api.image_location_quota", "copy", "skip the project"}
 	if !slices.EqualFunc(all, want, func(f Forecast, w string) bool { return strings.HasPrefix(string(f.Action)+" "+f.Reason, w) }) {

@@ -37,7 +37,9 @@ func (a *Admin) Stores() *origin.Stores { return a.owner.index }
 
 // Reap runs the reaper once. Unlike a node, a command fails if data stays in a place that no store names.
 func (a *Admin) Reap(ctx context.Context) (registry.Report, error) {
-	reaper := &registry.Reaper{Uploads: a.DB.Registry, Deleter: a.Deleter, Access: a.Resolver.Reach(), Log: slog.New(slog.DiscardHandler)}
+	reaper := &registry.Reaper{
+		Uploads: a.DB.Registry, Deleter: a.Deleter, Access: a.Resolver.Reach(), Log: slog.New(slog.DiscardHandler),
+	}
 	report, err := a.owner.ReaperPass(reaper)(ctx)
 	return report, cmp.Or(err, reaper.FindObstacle(backends.ErrUnnamedPlace))
 }

@@ -44,7 +44,8 @@ func TestOnlyRunningMembersMayAskForStoreWork(t *testing.T) {
 	s := announceSite(t, db, "az1", nil)
 	s.Members = knownNodes{{ID: "member", Role: placement.Member, Weight: 1}, {ID: "hypervisor", Role: placement.Client}}
 	for id, role := range map[string]string{"new-edge": EdgeRole, "new-hypervisor": placement.Client.String()} {
-		testkit.Must(t, db.Nodes.SaveHeartbeat(t.Context(), registry.NodeRow{ID: id, Role: role, Epoch: 1, TTL: time.Hour}))
+		testkit.Must(t,
+			db.Nodes.SaveHeartbeat(t.Context(), registry.NodeRow{ID: id, Role: role, Epoch: 1, TTL: time.Hour}))
 	}
 	for id, want := range map[string]bool{"member": true, "new-edge": true, "hypervisor": false, "new-hypervisor": false, "unknown": false} {
 		if got := s.far.isMember(t.Context(), id); got != want {

@@ -49,7 +49,8 @@ func announceSite(t *testing.T, db *sqlstore.DB, zone string, stores map[string]
 	s, err := Open(t.Context(), p)
 	testkit.Must(t, err)
 	testkit.Must(t, s.Announce(t.Context(), 1))
-	testkit.Must(t, db.Nodes.SaveHeartbeat(t.Context(), registry.NodeRow{ID: zone, Zone: zone, Epoch: 1, TTL: time.Hour}))
+	testkit.Must(t,
+		db.Nodes.SaveHeartbeat(t.Context(), registry.NodeRow{ID: zone, Zone: zone, Epoch: 1, TTL: time.Hour}))
 	return s
 }
 

@@ -276,7 +276,8 @@ func (t *ServiceTests) addTo(r *Report) {
 // checkRecords also finds a node that has forgotten its cluster. Members compare the table of nodes with the gossip themselves.
 func (n Node) checkRecords(ctx context.Context, r *Report) error {
 	// The status also knows the losses that only a trace of the node shows.
-	if records, err := n.DB.Settings.CheckRecords(ctx, sqlstore.Trace{}); err == nil && (records.AreGone || !records.HasTables) {
+	if records, err := n.DB.Settings.CheckRecords(ctx, sqlstore.Trace{}); err == nil &&
+		(records.AreGone || !records.HasTables) {
 		r.Add(diagnosis.LostRecords)
 		return nil
 	}

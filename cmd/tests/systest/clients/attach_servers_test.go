@@ -61,7 +61,9 @@ func TestAttachedDiskSurvivesKill(t *testing.T) {
 	t.Log("without a hold, the disk arrives although no guest reads it")
 	unread := filepath.Join(dir, "unread")
 	nodetest.Attach(t, n.URL(""), id, unread, "OS_TOKEN="+token)
-	awaitDisks(a.Runner, []string{"--data", unread}, func(a disksAnswer) bool { return a.code == 0 && a.Disks[0].Complete })
+	awaitDisks(a.Runner, []string{"--data", unread}, func(a disksAnswer) bool {
+		return a.code == 0 && a.Disks[0].Complete
+	})
 
 	other := api.Create("other", "vmdk")
 	testenv.Run(t, nil, "qemu-img", "convert", "-f", "raw", "-O", "vmdk", "-o", "subformat=streamOptimized", disk, image)

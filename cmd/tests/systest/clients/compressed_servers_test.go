@@ -36,7 +36,8 @@ func TestStockClientsDecodeDownloadsThroughHAProxy(t *testing.T) {
 		for _, name := range c.files {
 			nodetest.CheckEqualFiles(t, file, filepath.Join(dir, name))
 		}
-		if got := nodetest.WaitForMetric(t, n, "glimpse_compression_downloads_total", c.compressed); got != c.compressed {
+		got := nodetest.WaitForMetric(t, n, "glimpse_compression_downloads_total", c.compressed)
+		if got != c.compressed {
 			t.Errorf("with the clients %s, %v downloads were compressed", c.named, got)
 		}
 	}

@@ -76,7 +76,8 @@ func TestOnlyWholeDownloadsOfKnownClientsAreCompressed(t *testing.T) {
 		}
 		nodetest.AskAsGlanceclient(t, "GET", n.URL("/v2/images/"+dense+"/file"), "Accept-Encoding", "identity") // fills the cache
 		for _, other := range []string{"/v2/images/" + dense + "/file", "/glimpse/v1/images/" + id + "/raw"} {
-			if resp, _ := nodetest.AskAsGlanceclient(t, "GET", n.URL(other)); resp.StatusCode != 200 || resp.ContentLength <= 0 {
+			if resp, _ := nodetest.AskAsGlanceclient(t, "GET", n.URL(other)); resp.StatusCode != 200 ||
+				resp.ContentLength <= 0 {
 				t.Errorf("%s: %s, %v", other, resp.Status, resp.Header)
 			}
 		}
@@ -86,7 +87,8 @@ func TestOnlyWholeDownloadsOfKnownClientsAreCompressed(t *testing.T) {
 		nodetest.WaitForMetric(t, n, nodetest.SavedMetric, 4<<20)
 	}
 	for reason, want := range map[string]float64{"other_program": 1, "range": 3, "http_1_0": 1, "no_coding": 2, "does_not_shrink": 1} {
-		if got := nodetest.WaitForMetric(t, front, `glimpse_compression_skipped_total{reason="`+reason+`"}`, want); got != want {
+		got := nodetest.WaitForMetric(t, front, `glimpse_compression_skipped_total{reason="`+reason+`"}`, want)
+		if got != want {
 			t.Errorf("%v downloads have the reason %s, want %v", got, reason, want)
 		}
 	}

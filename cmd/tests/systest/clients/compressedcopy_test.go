@@ -32,7 +32,8 @@ func TestOnlyReplicateGetsZstdWithoutSetting(t *testing.T) {
 	t.Parallel()
 	source, target := testenv.Glimpse(t), testenv.Glimpse(t)
 	text := bytes.Repeat([]byte("text"), 1<<20)
-	id, file := nodetest.UploadBytes(t, nodetest.On(t, source.API), "disk", slices.Concat(text, make([]byte, 4<<20), text))
+	id, file := nodetest.UploadBytes(t, nodetest.On(t, source.API), "disk",
+		slices.Concat(text, make([]byte, 4<<20), text))
 	to, err := url.Parse(source.URL(""))
 	testkit.Must(t, err)
 	var compressed atomic.Int64

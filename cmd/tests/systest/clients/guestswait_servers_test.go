@@ -79,7 +79,8 @@ func TestOperatorSeesWhetherGuestWouldStop(t *testing.T) {
 	nodetest.WriteRandom(t, file, 40<<20)
 	id := api.Create("used", "raw")
 	api.Upload(id, file)
-	p, instances, data := nodetest.CommandRunner{T: t, Endpoint: n.URL("")}, t.TempDir(), filepath.Join(t.TempDir(), "data")
+	p := nodetest.CommandRunner{T: t, Endpoint: n.URL("")}
+	instances, data := t.TempDir(), filepath.Join(t.TempDir(), "data")
 	base, guest := filepath.Join(instances, "_base"), filepath.Join(instances, "11111111-2222-3333-4444-555555555555")
 	testkit.Must(t, os.Mkdir(base, 0o755))
 	testkit.Must(t, os.Mkdir(guest, 0o755))

@@ -24,7 +24,8 @@ func TestMountIsUpgradedAndRolledBackUnderGuests(t *testing.T) {
 	first := testenv.BuildRelease(t, testenv.ReleaseCommit(t, lastWithoutParkedReads)).Binary
 	old, n := testenv.BuildRelease(t, testenv.LastRelease(t)).Binary, testenv.Glimpse(t)
 	h := startHypervisor(t, first, "--endpoint", n.URL(""))
-	complete, sick := h.open(uploadDisk(nodetest.On(t, n.API), 2*mib)), h.open(uploadDisk(nodetest.On(t, n.API), 80*mib))
+	complete := h.open(uploadDisk(nodetest.On(t, n.API), 2*mib))
+	sick := h.open(uploadDisk(nodetest.On(t, n.API), 80*mib))
 	h.complete(complete.id)
 	testkit.Must(t, os.WriteFile(h.file("downloaded"), complete.content, 0o644))
 	normal := h.open("downloaded", complete.content)

@@ -250,7 +250,8 @@ func TestPullAndPushWithGlance(t *testing.T) {
 	made, said := p.MustRun("push", in, "--name", "pushed", "-p", "color=red", "--tag", "x")
 	t.Log(said)
 	id := strings.TrimSpace(made)
-	if m := nodetest.On(t, g.Addr).Show(id); m["status"] != "active" || m["color"] != "red" || m["disk_format"] != "raw" {
+	if m := nodetest.On(t, g.Addr).Show(id); m["status"] != "active" || m["color"] != "red" ||
+		m["disk_format"] != "raw" {
 		t.Errorf("pushed: %v", m)
 	}
 	_, said = p.MustRun("pull", "pushed", out)
@@ -283,7 +284,9 @@ func TestPullAndPushWithGlance(t *testing.T) {
 }
 
 // startThrottledCluster starts a cluster whose nodes report the proxies as their addresses.
-func startThrottledCluster(t *testing.T, count int, more ...string) (nodes []*testenv.Node, taps []*faulttest.ThrottlingProxy) {
+func startThrottledCluster(
+	t *testing.T, count int, more ...string,
+) (nodes []*testenv.Node, taps []*faulttest.ThrottlingProxy) {
 	t.Helper()
 	dsn, images := testenv.MariaDB(t), t.TempDir()
 	join := ""

@@ -18,7 +18,8 @@ import (
 // cachedBytes returns the size of a node's cache.
 func cachedBytes(t *testing.T, n *testenv.Node) float64 {
 	t.Helper()
-	return nodetest.ReadMetric(t, n, `glimpse_cache_bytes{tier="memory"}`) + nodetest.ReadMetric(t, n, `glimpse_cache_bytes{tier="disk"}`)
+	return nodetest.ReadMetric(t, n, `glimpse_cache_bytes{tier="memory"}`) +
+		nodetest.ReadMetric(t, n, `glimpse_cache_bytes{tier="disk"}`)
 }
 
 // The cache API and glimpse cache apply to all nodes, and an image that they list can be read

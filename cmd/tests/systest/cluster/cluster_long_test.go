@@ -155,7 +155,8 @@ func TestCertificateIsRenewedWithoutRestart(t *testing.T) {
 		return nodetest.ReadMetric(t, n, `glimpse_peer_rejected_total{reason="certificate"}`)
 	}
 	for _, n := range others {
-		if v := nodetest.ReadMetric(t, n, `glimpse_peer_request_failures_total{reason="refused"}`) + refused(n); v != 0 {
+		v := nodetest.ReadMetric(t, n, `glimpse_peer_request_failures_total{reason="refused"}`) + refused(n)
+		if v != 0 {
 			t.Errorf("%.0f refusals", v)
 		}
 	}
@@ -166,7 +167,9 @@ func TestCertificateIsRenewedWithoutRestart(t *testing.T) {
 	// The certificate expires. A node that starts now has no open connections.
 	writeShortLivedCertificate(t, dir, node, 25*time.Second)
 	testkit.WaitUntil(t, "the short-lived certificate is loaded", func() bool { return nodetest.ReadMetric(t, node, certLeft) < 60 })
-	testkit.WaitUntil(t, "the certificate has expired", func() bool { return nodetest.ReadMetric(t, node, certLeft) < 0 })
+	testkit.WaitUntil(t, "the certificate has expired", func() bool {
+		return nodetest.ReadMetric(t, node, certLeft) < 0
+	})
 	if _, err := dialForSerialNumber(t, nodes[0], node); err == nil || !strings.Contains(err.Error(), "expired at") {
 		t.Errorf("a connection to a node with an expired certificate: %v", err)
 	}

@@ -17,7 +17,8 @@ func TestDownloadsGoPastLoadBalancer(t *testing.T) {
 	central, file := testenv.Glimpse(t, nodetest.DirectSettings...), filepath.Join(t.TempDir(), "image")
 	nodes := nodetest.StartUpstreamCluster(t, central.URL(""), nodetest.DirectSettings...)
 	nodetest.WriteRandom(t, file, size)
-	id, empty := nodetest.On(t, central.API).Create("direct", "raw"), nodetest.On(t, central.API).Create("queued", "raw")
+	id := nodetest.On(t, central.API).Create("direct", "raw")
+	empty := nodetest.On(t, central.API).Create("queued", "raw")
 	nodetest.On(t, central.API).Upload(id, file)
 	path := "/v2/images/" + id + "/file"
 
@@ -95,7 +96,8 @@ func TestOnlyNodesWithFittingCertificateGetClientsOfTLS(t *testing.T) {
 			n := testenv.Glimpse(t, append(sets, c.more...)...)
 			id := nodetest.On(t, n.API).Create("direct", "raw")
 			nodetest.On(t, n.API).Upload(id, cert)
-			code, location := nodetest.AskThroughProxy(t, "GET", n.URL("/v2/images/"+id+"/file"), "X-Forwarded-Proto", "https")
+			code, location := nodetest.AskThroughProxy(t, "GET", n.URL("/v2/images/"+id+"/file"),
+				"X-Forwarded-Proto", "https")
 			if code != c.want || code == 307 && !strings.HasPrefix(location, "https://"+address+"/v2/images/"+id+"/file?") {
 				t.Errorf("%d to %q, want %d", code, location, c.want)
 			}

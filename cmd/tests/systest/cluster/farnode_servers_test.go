@@ -21,8 +21,10 @@ func TestFarNodeLocksImagesOnlyWithoutANearNode(t *testing.T) {
 	t.Parallel()
 	dsn, folder := testenv.MariaDB(t), t.TempDir()
 	wan, farDSN := faulttest.ProxyURL(t, dsn)
-	centre := nodetest.StartAtSite(t, "n1", dsn, "centre", nodetest.ZonedFolder("centre", t.TempDir(), ""), "cluster.profile=wan")
-	site := nodetest.StartAtSite(t, "n2", farDSN, "east", nodetest.ZonedFolder("east", folder, ""), "cluster.profile=wan")
+	centre := nodetest.StartAtSite(t, "n1", dsn, "centre", nodetest.ZonedFolder("centre", t.TempDir(), ""),
+		"cluster.profile=wan")
+	site := nodetest.StartAtSite(t, "n2", farDSN, "east", nodetest.ZonedFolder("east", folder, ""),
+		"cluster.profile=wan")
 	nodetest.WaitForSites(t, centre, site)
 	var locks atomic.Int64
 	wan.OnRequest(func(statement []byte) {

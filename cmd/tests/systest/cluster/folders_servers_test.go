@@ -115,12 +115,14 @@ func TestNodesWithPrivateFolders(t *testing.T) {
 		}
 	}
 	// An image is deleted through another node. The node with the file removes it.
-	if code, body := nodetest.On(t, nodes[2].API).Text("DELETE", "/v2/images/"+images[0].ID, ""); code != http.StatusNoContent {
+	code, body := nodetest.On(t, nodes[2].API).Text("DELETE", "/v2/images/"+images[0].ID, "")
+	if code != http.StatusNoContent {
 		t.Fatal(code, body)
 	}
 	store(nodes[1], clean...)
 	store(nodes[2], clean...)
-	if code, _ := nodetest.On(t, nodes[1].API).Text("GET", "/v2/images/"+images[0].ID+"/file", ""); code != http.StatusNotFound {
+	code, _ = nodetest.On(t, nodes[1].API).Text("GET", "/v2/images/"+images[0].ID+"/file", "")
+	if code != http.StatusNotFound {
 		t.Errorf("a deleted image: %d", code)
 	}
 	testkit.WaitUntil(t, "the file is deleted", func() bool { // the reaper of the node may have removed the file already

@@ -22,7 +22,8 @@ func TestNodeIsMissedUntilDrainedReplacedOrForgotten(t *testing.T) {
 	}
 	n1, n2, n3, host := start("n1"), start("n2"), start("n3", "node.zone=west"), start("host", "node.role=client")
 	nodetest.WaitForCluster(t, n1, n2, n3, host)
-	if out, ok := nodetest.RunOnNode(t, n1, "cluster forget n2"); ok || !strings.Contains(out, "glimpse cluster drain") {
+	if out, ok := nodetest.RunOnNode(t, n1, "cluster forget n2"); ok ||
+		!strings.Contains(out, "glimpse cluster drain") {
 		t.Errorf("forget of a running node: %s", out)
 	}
 
@@ -30,7 +31,8 @@ func TestNodeIsMissedUntilDrainedReplacedOrForgotten(t *testing.T) {
 	n2.Stop()
 	n3.Stop()
 	nodetest.WaitForStates(t, "n1 ready, n2 stopped, n3 stopped", n1)
-	if out, _ := nodetest.RunOnNode(t, n1, "cluster status"); !strings.Contains(out, "problem on n2, n3: the node was stopped") {
+	out, _ := nodetest.RunOnNode(t, n1, "cluster status")
+	if !strings.Contains(out, "problem on n2, n3: the node was stopped") {
 		t.Errorf("cluster status: %s", out)
 	}
 

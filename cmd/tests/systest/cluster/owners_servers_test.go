@@ -91,7 +91,8 @@ func TestNewLoginAndNewContainerNeedNoClaim(t *testing.T) {
 	n, second, third := c.newNode(), c.newNode(), c.newNode()
 	n.Start()
 	name := c.dsn[strings.LastIndexByte(c.dsn, '/')+1:]
-	_, err := nodetest.OpenDatabase(t, c.dsn).Exec(fmt.Sprintf("GRANT ALL ON %s.* TO %[1]s@'127.0.0.1' IDENTIFIED BY 'new'", name))
+	_, err := nodetest.OpenDatabase(t, c.dsn).Exec(
+		fmt.Sprintf("GRANT ALL ON %s.* TO %[1]s@'127.0.0.1' IDENTIFIED BY 'new'", name))
 	testkit.Must(t, err)
 	newLogin := strings.Replace(c.dsn, "glimpse:glimpse", name+":new", 1)
 	c.restart("a new password", n, n.Kill, n, true, "registry.url="+newLogin)

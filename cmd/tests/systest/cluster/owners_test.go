@@ -101,7 +101,9 @@ func TestCopyKeepsDataOfOriginalUntilClaim(t *testing.T) {
 			if deletesData(t, other, file) {
 				t.Fatal("the copy has deleted the data of the original")
 			}
-			testkit.WaitUntil(t, "the status asks for the claim", func() bool { return nodetest.AsksForClaim(t, other) })
+			testkit.WaitUntil(t, "the status asks for the claim", func() bool {
+				return nodetest.AsksForClaim(t, other)
+			})
 			other.Claim()
 			nodetest.WaitUntilGone(t, file) // the scrubber's own next run is minutes away
 		})

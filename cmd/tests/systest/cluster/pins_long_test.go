@@ -36,7 +36,9 @@ func TestPinnedImageIsNotEvicted(t *testing.T) {
 	}
 	pinned, data := upload()
 	testenv.Run(t, nil, testenv.Binary(t), append([]string{"cache", "pin", pinned}, n.Args()...)...)
-	testkit.WaitUntil(t, "pinned data", func() bool { return nodetest.ReadMetric(t, n, "glimpse_cache_pinned_bytes") >= size })
+	testkit.WaitUntil(t, "pinned data", func() bool {
+		return nodetest.ReadMetric(t, n, "glimpse_cache_pinned_bytes") >= size
+	})
 	// The command has also queued the image. A later read would bring evicted data back.
 	testkit.WaitUntil(t, "an empty queue", func() bool {
 		_, body := nodetest.On(t, n.API).Text("GET", "/v2/cache", "")

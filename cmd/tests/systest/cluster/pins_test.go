@@ -17,7 +17,8 @@ func TestPinnedImageSurvivesStartWithSmallerCache(t *testing.T) {
 	dir, file := t.TempDir(), filepath.Join(t.TempDir(), "image")
 	n := testenv.Glimpse(t, "stores.main.cache=on", "cache.disk.path="+dir, "cache.disk.size=128MiB")
 	read := func(id string) {
-		if code, got := nodetest.On(t, n.API).Text("GET", "/v2/images/"+id+"/file", ""); code != 200 || len(got) != size {
+		if code, got := nodetest.On(t, n.API).Text("GET", "/v2/images/"+id+"/file", ""); code != 200 ||
+			len(got) != size {
 			t.Fatalf("%d %.200s", code, got)
 		}
 	}

@@ -122,7 +122,8 @@ func TestReachedNetworksSurviveUpgradeAndWayBack(t *testing.T) {
 		}
 		id, _ := nodetest.UploadBytes(t, nodetest.On(t, n.API), "disk", testkit.DataBytes(t, 1000))
 		redirect := func(client string) string {
-			code, location := nodetest.AskThroughProxy(t, "GET", n.URL("/v2/images/"+id+"/file"), "X-Forwarded-For", client)
+			code, location := nodetest.AskThroughProxy(t, "GET", n.URL("/v2/images/"+id+"/file"),
+				"X-Forwarded-For", client)
 			if code != 307 {
 				t.Fatalf("start %d: %s gets %d", i, client, code)
 			}
@@ -161,7 +162,8 @@ func TestHistorySurvivesUpgradeAndWayBack(t *testing.T) {
 			}
 			var found struct{ Events []event }
 			testkit.WaitUntil(t, "each start is an event", func() bool {
-				testkit.Must(t, json.Unmarshal([]byte(nodetest.RunOn(t, n, command, "transfers --json --since 24h")), &found))
+				testkit.Must(t,
+					json.Unmarshal([]byte(nodetest.RunOn(t, n, command, "transfers --json --since 24h")), &found))
 				return len(found.Events) > i
 			})
 			if slices.ContainsFunc(earlier, func(e event) bool { return !slices.Contains(found.Events, e) }) {

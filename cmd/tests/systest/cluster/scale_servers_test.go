@@ -107,7 +107,8 @@ func (s *scalingCluster) empty() {
 	away := s.images + ".away"
 	testkit.Must(s.t, os.Rename(s.images, away))
 	testkit.Must(s.t, os.Mkdir(s.images, 0o755))
-	testkit.Must(s.t, os.Rename(filepath.Join(away, nodetest.FolderMarker), filepath.Join(s.images, nodetest.FolderMarker)))
+	testkit.Must(s.t,
+		os.Rename(filepath.Join(away, nodetest.FolderMarker), filepath.Join(s.images, nodetest.FolderMarker)))
 }
 
 // ringOf returns the placement map for these nodes, and the nodes by their ids.

@@ -32,7 +32,9 @@ func TestClusterConvergesWithinMinute(t *testing.T) {
 		t.Logf("%s: converged after %v", change, time.Since(begun).Round(100*time.Millisecond))
 		owners, by := s.ringOf(nodes...)
 		s.owned(owners, image, func(extent int, owner string, off, n int64) {
-			fromOthers := func() float64 { return nodetest.ReadMetric(t, by[owner], `glimpse_sent_bytes_total{tier="peer"}`) }
+			fromOthers := func() float64 {
+				return nodetest.ReadMetric(t, by[owner], `glimpse_sent_bytes_total{tier="peer"}`)
+			}
 			before := fromOthers()
 			testkit.Must(t, image.part(by[owner].API, off, n))
 			if fromOthers() != before {

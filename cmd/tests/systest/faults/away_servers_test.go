@@ -86,7 +86,9 @@ func TestUploadDuringDatabaseOutage(t *testing.T) {
 					if fired == 0 {
 						t.Error("no connection was closed")
 					}
-					testkit.WaitUntil(t, "the database answers again", func() bool { return nodetest.IsFullyReady(t, n) })
+					testkit.WaitUntil(t, "the database answers again", func() bool {
+						return nodetest.IsFullyReady(t, n)
+					})
 					checkUpload(t, n, a, id, data, code)
 				})
 			})

@@ -43,7 +43,8 @@ func newIncidentCloud(t *testing.T, row incident) *incidentCloud {
 	if row.start != nil {
 		row.start(c)
 	} else {
-		c.store = testenv.NewFaultyFolder(t, faulttest.MountSmallDisk(t, "1g")) // the disk of the machine may be nearly full
+		// The disk of the machine may be nearly full.
+		c.store = testenv.NewFaultyFolder(t, faulttest.MountSmallDisk(t, "1g"))
 		c.startCluster(c.store.Path)
 		t.Cleanup(c.store.Heal)
 	}
@@ -61,7 +62,8 @@ func (c *incidentCloud) startCluster(store string) {
 		sets = append(sets, c.linkKeystone()...)
 	}
 	c.nodes = testenv.Cluster(c.t, 2, sets...)
-	c.demo = newStockClient(testenv.HAProxyWithTimeout(c.t, testkit.WaitLimit, c.nodes...), nodetest.DialWithFixedBuffer)
+	c.demo = newStockClient(testenv.HAProxyWithTimeout(c.t, testkit.WaitLimit, c.nodes...),
+		nodetest.DialWithFixedBuffer)
 	if c.hasKeystone {
 		c.demo = c.knownUser("demo")
 	}
@@ -192,7 +194,8 @@ func (s stockClient) open(ctx context.Context, method, path string, body io.Read
 	if err != nil {
 		return nil, err
 	}
-	nodetest.API{Token: s.token}.Sign(r, "User-Agent", "python-glanceclient", "Content-Type", "application/octet-stream")
+	nodetest.API{Token: s.token}.Sign(r, "User-Agent", "python-glanceclient",
+		"Content-Type", "application/octet-stream")
 	// Nodes take each client on loopback for the load balancer, and report one without these headers.
 	nodetest.API{}.Sign(r, "X-Forwarded-For", "127.0.0.1", "X-Forwarded-Proto", "http")
 	if s.requestID != "" {

@@ -39,7 +39,9 @@ func TestHashIsStoredAfterOutageAndCrash(t *testing.T) {
 
 	w.SetCut(false)
 	n.Start()
-	testkit.WaitUntil(t, "the hash is stored", func() bool { return nodetest.ReadMetric(t, n, "glimpse_unsaved_hashes") == 0 })
+	testkit.WaitUntil(t, "the hash is stored", func() bool {
+		return nodetest.ReadMetric(t, n, "glimpse_unsaved_hashes") == 0
+	})
 	var hashes int
 	testkit.Must(t, db.QueryRow("SELECT COUNT(*) FROM glimpse_content c JOIN glimpse_manifest m ON m.content_key = c.content_key JOIN image_locations l ON l.id = c.location_id WHERE l.image_id = ?", id).Scan(&hashes))
 	if reads := nodetest.ReadMetric(t, n, `glimpse_origin_read_bytes_total{for="fill",store="main"}`); hashes != 1 || reads != 0 {

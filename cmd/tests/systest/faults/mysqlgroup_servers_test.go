@@ -104,7 +104,8 @@ func (c *groupCloud) tryToCreate() (code int, body string) {
 func (c *groupCloud) checkFormerPrimary() {
 	t := c.t
 	waitForProblem(t, c.node, "the database server is read-only")
-	if out, _ := nodetest.RunOnNode(t, c.node, "top --once"); !strings.Contains(out, "BAD The node can't change images") {
+	out, _ := nodetest.RunOnNode(t, c.node, "top --once")
+	if !strings.Contains(out, "BAD The node can't change images") {
 		t.Errorf("top: %s", out)
 	}
 	if code, body := c.tryToCreate(); code != 503 || !strings.Contains(body, "read-only") {
@@ -123,7 +124,8 @@ func (c *groupCloud) checkFormerPrimary() {
 	}
 	c.api.CheckDownload(ofGlance, c.imageFile)
 	c.api.CheckDownload(c.image, c.imageFile)
-	if code, body := nodetest.On(t, c.node.Ops).Text("GET", "/readyz", ""); code != 200 || !strings.Contains(body, "read-only") {
+	if code, body := nodetest.On(t, c.node.Ops).Text("GET", "/readyz", ""); code != 200 ||
+		!strings.Contains(body, "read-only") {
 		t.Errorf("ready: %d %s", code, body)
 	}
 	for _, command := range []string{

@@ -39,7 +39,9 @@ func TestDatabaseOutageIsOneProblem(t *testing.T) {
 
 	w.SetCut(true)
 	for _, n := range []*testenv.Node{n1, n2} {
-		testkit.WaitUntil(t, "the metric", func() bool { return nodetest.ReadMetric(t, n, "glimpse_registry_unavailable") == 1 })
+		testkit.WaitUntil(t, "the metric", func() bool {
+			return nodetest.ReadMetric(t, n, "glimpse_registry_unavailable") == 1
+		})
 	}
 	for _, service := range []string{"reaper", "scrubber", "sweeper", "purger"} {
 		if out, ok := nodetest.RunOnNode(t, n2, "service run "+service); ok {

@@ -162,7 +162,8 @@ func (c *killCluster) killDuring(reached <-chan struct{}, names ...string) {
 	for _, name := range names {
 		go func() { // without a response
 			body := strings.NewReader(fmt.Sprintf(`{"do": "run", "name": %q}`, name))
-			if resp, err := nodetest.NoKeepAlive.Post("http://"+c.victim.Ops+"/services", "application/json", body); err == nil {
+			resp, err := nodetest.NoKeepAlive.Post("http://"+c.victim.Ops+"/services", "application/json", body)
+			if err == nil {
 				resp.Body.Close()
 			}
 		}()
@@ -226,7 +227,9 @@ func (c *killCluster) interruptUpload() {
 		}
 	}()
 	go to.Write(make([]byte, 2<<20))
-	testkit.WaitUntil(c.t, "the upload has written data", func() bool { return nodetest.CountFiles(c.t, c.images) > before })
+	testkit.WaitUntil(c.t, "the upload has written data", func() bool {
+		return nodetest.CountFiles(c.t, c.images) > before
+	})
 	c.victim.Kill()
 	to.Close()
 	c.victim.Start()

@@ -400,7 +400,8 @@ func (c *sickCluster) checkProbes() {
 	for _, n := range c.nodes {
 		for _, path := range []string{"/livez", "/readyz", "/metrics"} {
 			_, err := n.askOps(path)
-			if mayLeave := path == "/readyz" && c.part.authorizes && c.isSick(n); !mayLeave || !faulttest.HasStatus(err, 503) {
+			if mayLeave := path == "/readyz" && c.part.authorizes && c.isSick(n); !mayLeave ||
+				!faulttest.HasStatus(err, 503) {
 				c.expectSuccess(path, n, err)
 			}
 		}

@@ -128,7 +128,9 @@ func (c *sickCluster) fillStores() {
 	n.Start(slices.Concat(c.sets, n.sets, []string{"cache.disk.size=0"})...)
 	c.images = addSickImages(c.t, smallImages, func(data []byte) (faulttest.SickImage, error) {
 		if c.web != nil {
-			return faulttest.SickImage{ID: nodetest.CreateWebImageWithToken(c.t, n.Node, c.web, data, "").ID, Data: data}, nil
+			return faulttest.SickImage{
+				ID: nodetest.CreateWebImageWithToken(c.t, n.Node, c.web, data, "").ID, Data: data,
+			}, nil
 		}
 		return n.Upload(c.t.Context(), c.token, c.uploadStore(), data)
 	})
@@ -299,7 +301,8 @@ func (n *sickNode) bytesFromStores() float64 {
 }
 
 func (n *sickNode) askOps(path string) ([]byte, error) {
-	return faulttest.SickClient{Name: n.Name, Base: "http://" + n.Ops, Client: n.Client}.Call(n.t.Context(), "", "GET", path, nil)
+	client := faulttest.SickClient{Name: n.Name, Base: "http://" + n.Ops, Client: n.Client}
+	return client.Call(n.t.Context(), "", "GET", path, nil)
 }
 
 // end kills the node, and shows its warnings if the cell has failed.

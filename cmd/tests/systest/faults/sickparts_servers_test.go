@@ -56,7 +56,9 @@ var sickParts = []sickPart{
 		name: "cache", manual: "The cache disk", status: `disk cache|cache\.disk`, modes: bothModes,
 		faults:  []sickFault{refusing, silent, hangingData, slow, fullFolder, fromStart(readOnlyFolder), flapping},
 		connect: func(c *sickCluster) { c.mountFolders(func(n *sickNode) string { return n.cache }) },
-		use:     func(n *sickNode) float64 { return nodetest.ReadMetric(n.t, n.Node, `glimpse_cache_bytes{tier="disk"}`) },
+		use: func(n *sickNode) float64 {
+			return nodetest.ReadMetric(n.t, n.Node, `glimpse_cache_bytes{tier="disk"}`)
+		},
 	},
 	{
 		name: "data", manual: "The data folder", status: `data_dir`, modes: bothModes,

@@ -199,7 +199,8 @@ func isTimeout(err error) bool {
 
 // judgeAffected judges a request that may have met the fault.
 func (c *smallCell) judgeAffected(what string, err error) {
-	if faulttest.HasStatus(err, c.small.answers...) || errors.Is(err, faulttest.ErrCutBody) && slices.Contains(c.small.answers, 503) {
+	if faulttest.HasStatus(err, c.small.answers...) ||
+		errors.Is(err, faulttest.ErrCutBody) && slices.Contains(c.small.answers, 503) {
 		c.hits.Add(1)
 	} else {
 		c.report(what, err)

@@ -296,5 +296,7 @@ func addVictimServer(c *smallCell) {
 		c.t.Cleanup(func() { n.links = former })
 	}
 	c.linkPart(c.hostOf(web.URL))
-	c.victimImage = faulttest.SickImage{ID: nodetest.CreateWebImageWithToken(c.t, c.nodes[0].Node, web, data, "").ID, Data: data}
+	c.victimImage = faulttest.SickImage{
+		ID: nodetest.CreateWebImageWithToken(c.t, c.nodes[0].Node, web, data, "").ID, Data: data,
+	}
 }

@@ -183,7 +183,9 @@ func waitForCleaners(t *testing.T, n *testenv.Node) {
 // requests for the store until its next check of the folders.
 func (c *sharedCloud) waitUntilFullyReady(n *testenv.Node) {
 	c.t.Helper()
-	testkit.WaitUntil(c.t, "the node has the database and all folders", func() bool { return nodetest.IsFullyReady(c.t, n) })
+	testkit.WaitUntil(c.t, "the node has the database and all folders", func() bool {
+		return nodetest.IsFullyReady(c.t, n)
+	})
 }
 
 // runCleaners runs the services far more often than the nodes do.

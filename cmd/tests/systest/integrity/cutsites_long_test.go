@@ -64,7 +64,8 @@ func (c *cloudOfSites) cutSite() {
 	site := c.zones.Site(1 + c.r.IntN(2))
 	c.zones.Disconnect(site)
 	defer c.zones.Reconnect(site)
-	nodetest.Pause(c.t.Context(), []time.Duration{time.Second, 3 * time.Second, 6 * time.Second, 20 * time.Second}[c.r.IntN(4)])
+	nodetest.Pause(c.t.Context(),
+		[]time.Duration{time.Second, 3 * time.Second, 6 * time.Second, 20 * time.Second}[c.r.IntN(4)])
 	if c.r.IntN(2) == 0 {
 		c.expireLeases() // the site goes on with work that it has lost
 	}

@@ -38,7 +38,8 @@ func TestFlippedBitsDoNotReachPulledDisks(t *testing.T) {
 	pull := func(n *testenv.Node) bool {
 		t.Helper()
 		testkit.Must(t, os.RemoveAll(out+".part"))
-		code, _, said := nodetest.CommandRunner{T: t, Endpoint: n.URL("")}.Run("pull", "-q", "--raw", "--give-up", "5s", id, out)
+		code, _, said := nodetest.CommandRunner{T: t, Endpoint: n.URL("")}.Run("pull", "-q", "--raw",
+			"--give-up", "5s", id, out)
 		if code == 0 {
 			testenv.Run(t, nil, "cmp", disk, out)
 		}

@@ -84,7 +84,8 @@ func TestFlippedBitsAreRepairedFromOtherZone(t *testing.T) {
 	web := testenv.Nginx(t, "")
 	dsn := testenv.MariaDB(t)
 	db := nodetest.OpenDatabase(t, dsn)
-	nodes := startTwoZones(t, dsn, append([]string{"stores.web.cache=on", "cache.memory.size=64MiB"}, nodetest.WebStore...)...)
+	nodes := startTwoZones(t, dsn,
+		append([]string{"stores.web.cache=on", "cache.memory.size=64MiB"}, nodetest.WebStore...)...)
 	zones := [][]*testenv.Node{nodes[:2], nodes[2:]}
 	w := nodetest.CreateWebImage(t, nodes[0], web, 200<<20+4321)
 	const chunks = 51

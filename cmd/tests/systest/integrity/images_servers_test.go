@@ -65,7 +65,8 @@ func TestDownloadedImagesEqualUploads(t *testing.T) {
 		ids[name] = a.Create(name, s.format)
 		a.Upload(ids[name], s.file)
 		v := a.Show(ids[name])
-		if v["status"] != "active" || v["size"] != float64(nodetest.FileSize(t, s.file)) || v["os_hash_value"] != nodetest.SHA512(t, s.file) {
+		if v["status"] != "active" || v["size"] != float64(nodetest.FileSize(t, s.file)) ||
+			v["os_hash_value"] != nodetest.SHA512(t, s.file) {
 			t.Errorf("%s: %v", name, v)
 		}
 		if s.virtual > 0 && v["virtual_size"] != float64(s.virtual) {

@@ -90,7 +90,8 @@ func (c *sharedCloud) loadDump(dsn string, omit ...string) {
 // deleteInCopy deletes all images of a copy, lets days pass there, and runs the services that delete data.
 func (c *sharedCloud) deleteInCopy(db *sql.DB, n *testenv.Node, isTrial bool) {
 	for _, id := range queryTexts(c.t, db, "SELECT id FROM images WHERE deleted = 0") {
-		if code, body := nodetest.On(c.t, n.API).Text("DELETE", "/v2/images/"+id, ""); code >= http.StatusInternalServerError {
+		code, body := nodetest.On(c.t, n.API).Text("DELETE", "/v2/images/"+id, "")
+		if code >= http.StatusInternalServerError {
 			c.t.Errorf("delete an image of the copy: %d %s", code, body)
 		}
 	}

@@ -64,7 +64,8 @@ func (c *promiseCloud) storeSettings() []string {
 
 func (c *promiseCloud) startNode() {
 	c.backend = testenv.Glimpse(c.t, c.storeSettings()...)
-	c.entries, c.nodes, c.db = []*testenv.Node{c.backend}, []*testenv.Node{c.backend}, nodetest.RegistryOf(c.t, c.backend)
+	c.entries, c.nodes = []*testenv.Node{c.backend}, []*testenv.Node{c.backend}
+	c.db = nodetest.RegistryOf(c.t, c.backend)
 	c.t.Cleanup(func() { c.db.Close() })
 }
 

@@ -149,7 +149,8 @@ func TestWrongChunkOfEarlierReleaseIsDropped(t *testing.T) {
 		r.node.SetBinary(testenv.Binary(t))
 		r.node.Start()
 		if finder == "cache verify" {
-			nodetest.On(t, r.node.Ops).Expect(200, "POST", "/cache/verification", "{}", "Content-Type", "application/json")
+			nodetest.On(t, r.node.Ops).Expect(200, "POST", "/cache/verification", "{}",
+				"Content-Type", "application/json")
 			// The audit fetches the chunk again, perhaps from the rotted object. A download that joined this fetch would be cut.
 			testkit.WaitUntil(t, "the audit has found the chunk, and has ended", func() bool {
 				isFound := strings.Contains(r.node.Log(), "removed a corrupt chunk")

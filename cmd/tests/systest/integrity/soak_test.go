@@ -164,7 +164,8 @@ func (s *soak) injectFault(ctx context.Context, r *rand.Rand) string {
 		if err != nil || d.IsDir() || r.IntN(8) != 0 || strings.Count(d.Name(), "-") != 2 {
 			return nil // files may disappear at the same time
 		}
-		if info, err := d.Info(); err == nil && info.Size() > 0 && faulttest.FlipBit(path, r.Int64N(info.Size()), 1) == nil {
+		if info, err := d.Info(); err == nil && info.Size() > 0 &&
+			faulttest.FlipBit(path, r.Int64N(info.Size()), 1) == nil {
 			flipped++
 		}
 		return nil

@@ -136,7 +136,9 @@ func SwiftObjects(s *testenv.SwiftServer, container string) func(*testing.T) []s
 }
 
 func segments(s *testenv.SwiftServer, container string) func(*testing.T, string) int {
-	return func(t *testing.T, key string) int { return len(SwiftListing(t, s, container, key)) - 1 } // without the manifest
+	return func(t *testing.T, key string) int {
+		return len(SwiftListing(t, s, container, key)) - 1 // without the manifest
+	}
 }
 
 // SwiftListing returns the names of the objects in a container that begin with prefix.

@@ -201,7 +201,8 @@ func TestPageLeadsFromGlanceToClusterAndBack(t *testing.T) {
 	}
 	testkit.Eventually(t, func() (bool, string) {
 		before := directBytes()
-		out, err := testenv.TryRun(t, k.Env("admin", "secret", "admin"), "/usr/bin/python3", "-c", nodetest.StockDownloads,
+		out, err := testenv.TryRun(t, k.Env("admin", "secret", "admin"),
+			"/usr/bin/python3", "-c", nodetest.StockDownloads,
 			"http://"+balancer, first, dir)
 		if err != nil && !regexp.MustCompile(`\b503\b`).MatchString(err.Error()) { // 503: Keystone has been too slow
 			t.Fatal(out, err)

@@ -105,7 +105,8 @@ func TestNovaBootsBehindHAProxyWithTLSDespiteBadNodes(t *testing.T) {
 		t.Errorf("after a retry without a repair: %q", failures)
 	}
 	restart(1, cert, key)
-	if failures := storm(12); len(failures) > 0 || nodetest.ReadMetric(t, nodes[1], "glimpse_direct_arrivals_total") == 0 {
+	if failures := storm(12); len(failures) > 0 ||
+		nodetest.ReadMetric(t, nodes[1], "glimpse_direct_arrivals_total") == 0 {
 		t.Errorf("with the right certificate: %q, or no client arrives", failures)
 	}
 }

@@ -68,5 +68,7 @@ func TestDoctorNamesMistakesWithKeystone(t *testing.T) {
 	}
 	nodetest.ExamineMistakes(t, start, sound,
 		nodetest.Mistake{Text: "refuses the login", Sets: []string{"auth.keystone.password=s3cret"}},
-		nodetest.Mistake{Text: "refuses the login", Sets: []string{"auth.keystone.username=demo", "auth.keystone.password=demopw"}})
+		nodetest.Mistake{
+			Text: "refuses the login", Sets: []string{"auth.keystone.username=demo", "auth.keystone.password=demopw"},
+		})
 }

@@ -112,7 +112,8 @@ func TestDocumentedNovaConfigurations(t *testing.T) {
 		if countDownloads(t, h) != 2 {
 			t.Errorf("the node served %v downloads", countDownloads(t, h))
 		}
-		if from := nodetest.ReadMetric(t, h, `glimpse_peer_read_bytes_total{zone="same"}`); from < 70<<20 || from > 100<<20 {
+		if from := nodetest.ReadMetric(t, h, `glimpse_peer_read_bytes_total{zone="same"}`); from < 70<<20 ||
+			from > 100<<20 {
 			t.Errorf("the node received %.0f bytes from its zone for two guests", from)
 		}
 		if from := nodetest.ReadMetric(t, h, `glimpse_peer_read_bytes_total{zone="other"}`); from > 0 {

@@ -24,5 +24,6 @@ func TestOldPolicyDefaultsMatchGlance(t *testing.T) {
 	g := testenv.Glance(t, dsn, t.TempDir(), fmt.Sprintf(glancePolicy, false, "", file, pipeline))
 	n := testenv.Glimpse(t, "auth.mode=trusted-headers", "auth.policy_file="+file, "auth.enforce_new_defaults=false", "auth.enforce_scope=false",
 		"api.show_image_direct_url=true", "api.show_multiple_locations=true")
-	comparePolicyAnswers(t, "old defaults", nodetest.On(t, g.Addr), nodetest.On(t, n.API), []string{"private", "shared", "public"})
+	comparePolicyAnswers(t, "old defaults", nodetest.On(t, g.Addr), nodetest.On(t, n.API),
+		[]string{"private", "shared", "public"})
 }

@@ -58,23 +58,35 @@ func TestPullAndPushWithKeystone(t *testing.T) {
 		args []string
 		want int
 	}{
-		"no such command line":  {demo, []string{"pull"}, 2},
-		"no endpoint":           {nodetest.CommandRunner{T: t, Env: []string{"GLIMPSE_LISTEN_API=" + n.API}}, []string{"pull", id, out}, 2},
-		"no such cloud":         {nodetest.CommandRunner{T: t, Env: file}, []string{"pull", "--os-cloud", "other", id, out}, 2},
-		"a cloud without auth":  {nodetest.CommandRunner{T: t, Env: file}, []string{"pull", "--os-cloud", "empty", id, out}, 2},
-		"no URL":                {nodetest.CommandRunner{T: t}, []string{"pull", "--endpoint", "here", id, out}, 2},
-		"a folder":              {demo, []string{"pull", id, dir}, 2},
-		"no such image":         {demo, []string{"pull", "nothing of the kind", out}, 3},
-		"no such id":            {demo, []string{"pull", "11111111-2222-3333-4444-555555555555", out}, 3},
-		"another project":       {nodetest.CommandRunner{T: t, Env: k.Env("alt", "altpw", "alt")}, []string{"pull", id, out}, 3},
-		"a reader may not":      {nodetest.CommandRunner{T: t, Env: k.Env("reader", "demopw", "demo")}, []string{"pull", id, out}, 4},
-		"a wrong password":      {nodetest.CommandRunner{T: t, Env: file}, []string{"pull", "--os-cloud", "wrong", id, out}, 4},
-		"a bad token":           {nodetest.CommandRunner{T: t, Endpoint: n.URL(""), Env: []string{"OS_TOKEN=nonsense"}}, []string{"pull", id, out}, 4},
-		"a reader may not push": {nodetest.CommandRunner{T: t, Env: k.Env("reader", "demopw", "demo")}, []string{"push", in}, 4},
-		"no server":             {nodetest.CommandRunner{T: t, Endpoint: "http://127.0.0.1:1"}, []string{"pull", id, out}, 6},
-		"no file to push":       {demo, []string{"push", filepath.Join(dir, "none")}, 1},
-		"no such region":        {nodetest.CommandRunner{T: t, Env: append(k.Env("demo", "demopw", "demo"), "OS_REGION_NAME=Elsewhere")}, []string{"pull", id, out}, 2},
-		"no folder to pull to":  {demo, []string{"pull", id, filepath.Join(dir, "none", "out")}, 1},
+		"no such command line": {demo, []string{"pull"}, 2},
+		"no endpoint":          {nodetest.CommandRunner{T: t, Env: []string{"GLIMPSE_LISTEN_API=" + n.API}}, []string{"pull", id, out}, 2},
+		"no such cloud": {
+			nodetest.CommandRunner{T: t, Env: file}, []string{"pull", "--os-cloud", "other", id, out}, 2,
+		},
+		"a cloud without auth": {
+			nodetest.CommandRunner{T: t, Env: file}, []string{"pull", "--os-cloud", "empty", id, out}, 2,
+		},
+		"no URL":        {nodetest.CommandRunner{T: t}, []string{"pull", "--endpoint", "here", id, out}, 2},
+		"a folder":      {demo, []string{"pull", id, dir}, 2},
+		"no such image": {demo, []string{"pull", "nothing of the kind", out}, 3},
+		"no such id":    {demo, []string{"pull", "11111111-2222-3333-4444-555555555555", out}, 3},
+		"another project": {
+			nodetest.CommandRunner{T: t, Env: k.Env("alt", "altpw", "alt")}, []string{"pull", id, out}, 3,
+		},
+		"a reader may not": {nodetest.CommandRunner{T: t, Env: k.Env("reader", "demopw", "demo")}, []string{"pull", id, out}, 4},
+		"a wrong password": {
+			nodetest.CommandRunner{T: t, Env: file}, []string{"pull", "--os-cloud", "wrong", id, out}, 4,
+		},
+		"a bad token": {nodetest.CommandRunner{T: t, Endpoint: n.URL(""), Env: []string{"OS_TOKEN=nonsense"}}, []string{"pull", id, out}, 4},
+		"a reader may not push": {
+			nodetest.CommandRunner{T: t, Env: k.Env("reader", "demopw", "demo")}, []string{"push", in}, 4,
+		},
+		"no server": {
+			nodetest.CommandRunner{T: t, Endpoint: "http://127.0.0.1:1"}, []string{"pull", id, out}, 6,
+		},
+		"no file to push":      {demo, []string{"push", filepath.Join(dir, "none")}, 1},
+		"no such region":       {nodetest.CommandRunner{T: t, Env: append(k.Env("demo", "demopw", "demo"), "OS_REGION_NAME=Elsewhere")}, []string{"pull", id, out}, 2},
+		"no folder to pull to": {demo, []string{"pull", id, filepath.Join(dir, "none", "out")}, 1},
 	} {
 		code, _, said := c.p.Run(c.args...)
 		if code != c.want {

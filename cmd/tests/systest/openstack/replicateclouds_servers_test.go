@@ -47,7 +47,8 @@ func TestReplicateWithCloudsFile(t *testing.T) {
 	}
 	project := fmt.Sprint(demo.Show(own)["owner"])
 	p.MustRun("replicate", "copy", "--from", "demo-one", "--to", "demo-two", "--to-project", project, "--to-visibility", "private", shared)
-	if m := nodetest.On(t, other.API).WithToken(demo.Token).Show(shared); m["owner"] != project || m["visibility"] != "private" {
+	if m := nodetest.On(t, other.API).WithToken(demo.Token).Show(shared); m["owner"] != project ||
+		m["visibility"] != "private" {
 		t.Errorf("%v", m)
 	}
 }

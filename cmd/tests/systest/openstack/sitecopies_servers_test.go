@@ -22,9 +22,11 @@ func TestRuleWaitsForKeystoneLimit(t *testing.T) {
 	k.SetImageEndpoint(t, "http://127.0.0.1:9")
 	k.SetLimits(t, map[string]int{"image_size_total": 5, "image_stage_total": 10, "image_count_total": 5, "image_count_uploading": 5})
 	centre := nodetest.StartAtSite(t, "n1", dsn, "centre", nodetest.ZonedFolder("centre", t.TempDir(), ""), limits...)
-	site := nodetest.StartAtSite(t, "n2", dsn, "east", nodetest.ZonedFolder("east", t.TempDir(), "{name: golden}"), limits...)
+	site := nodetest.StartAtSite(t, "n2", dsn, "east", nodetest.ZonedFolder("east", t.TempDir(), "{name: golden}"),
+		limits...)
 	nodetest.WaitForSites(t, centre, site)
-	a, file := nodetest.On(t, centre.API).WithToken(k.Token(t, "demo", "demopw", "demo")), filepath.Join(t.TempDir(), "disk")
+	a := nodetest.On(t, centre.API).WithToken(k.Token(t, "demo", "demopw", "demo"))
+	file := filepath.Join(t.TempDir(), "disk")
 	testkit.WaitUntil(t, "the node knows the limits", func() bool { code, _ := a.Text("GET", "/v2/info/usage", ""); return code != 503 })
 	nodetest.WriteRandom(t, file, 3<<20)
 	id := a.Create("golden", "raw")

@@ -20,7 +20,8 @@ func TestHypervisorDeletesSnapshotWithCopyInFarCeph(t *testing.T) {
 		return fmt.Sprintf("type: rbd, conf: %q, user: %s, pool: %s", c.Conf, c.User, c.Pool)
 	}
 	s := startTwoSites(t, binary, keys(centre)+", keep: [{name: backup}]", keys(east), cephTools(t, east, east.Pool))
-	sets := testenv.MemberSettings(t, "host", nodetest.SettingOf(s.n, "registry.url"), nodetest.SettingOf(s.n, "listen.gossip"), "")
+	sets := testenv.MemberSettings(t, "host", nodetest.SettingOf(s.n, "registry.url"),
+		nodetest.SettingOf(s.n, "listen.gossip"), "")
 	sets = slices.DeleteFunc(sets, func(set string) bool { return strings.HasPrefix(set, "stores.") })
 	host, args := testenv.NewGlimpse(t, append(sets, "node.role=client")...), s.east.Args()
 	host.SetBinary(binary)

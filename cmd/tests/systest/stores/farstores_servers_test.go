@@ -23,7 +23,8 @@ func TestCephOfAnotherZoneWorksThroughAnyNode(t *testing.T) {
 	join := strings.TrimPrefix(ofSite[1], "listen.gossip=")
 	centre := testenv.CephGlimpse(t, append(testenv.MemberSettings(t, "centre", dsn, join, images),
 		"node.zone=centre", "auth.mode=trusted-headers", "api.show_image_direct_url=true")...)
-	user, admin := nodetest.On(t, centre.API).WithRole("p", "member,reader"), nodetest.On(t, centre.API).WithRole("p", "admin")
+	user := nodetest.On(t, centre.API).WithRole("p", "member,reader")
+	admin := nodetest.On(t, centre.API).WithRole("p", "admin")
 	command := func(args ...string) string {
 		return testenv.Run(t, nil, centre.Binary(), append(args, centre.Args()...)...)
 	}

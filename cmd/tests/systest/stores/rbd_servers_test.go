@@ -151,7 +151,9 @@ func streamUpload(a nodetest.API, id, file string) {
 // chunksOf lists the chunk files on the disk of a node.
 func chunksOf(t *testing.T, n *testenv.Node) []string {
 	t.Helper()
-	return nodetest.FindFiles(t, filepath.Join(n.Dir, "cache"), func(name string) bool { return strings.Count(name, "-") == 2 })
+	return nodetest.FindFiles(t, filepath.Join(n.Dir, "cache"), func(name string) bool {
+		return strings.Count(name, "-") == 2
+	})
 }
 
 // lockedServer is a web server that sends an image only after it is released.

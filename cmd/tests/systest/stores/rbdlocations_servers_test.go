@@ -17,7 +17,8 @@ import (
 func TestUsersCanNotNameDataOfOthersInCeph(t *testing.T) {
 	h := newHost(t)
 	n := startWithCeph(t, h.c, "api.show_multiple_locations=true")
-	alice, bob := nodetest.On(t, n.API).WithRole("p", "member,reader"), nodetest.On(t, n.API).WithRole("q", "member,reader")
+	alice := nodetest.On(t, n.API).WithRole("p", "member,reader")
+	bob := nodetest.On(t, n.API).WithRole("q", "member,reader")
 	file := filepath.Join(t.TempDir(), "in")
 	nodetest.WriteRandom(t, file, 1<<20)
 	at := func(pool, id string) string { return fmt.Sprintf("rbd://%s/%s/%s/snap", h.c.FSID, pool, id) }

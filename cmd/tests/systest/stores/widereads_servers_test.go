@@ -30,7 +30,8 @@ func startLateS3(t *testing.T, count int, more ...string) *lateS3 {
 	s3 := testenv.VersitygwIn(t, t.TempDir())
 	c := &lateS3{filter: faulttest.NewRequestFilter(t, strings.TrimPrefix(s3.URL, "http://"))}
 	sets := []string{"cache.memory.size=1GiB", "cache.disk.size=0"}
-	for _, key := range append(nodetest.OurS3(s3, "images"), "type=s3", "timeout=5m", "endpoint=http://"+c.filter.Address) {
+	for _, key := range append(nodetest.OurS3(s3, "images"), "type=s3", "timeout=5m",
+		"endpoint=http://"+c.filter.Address) {
 		sets = append(sets, "stores.late."+key)
 	}
 	registry, folder, join := testenv.MariaDB(t), t.TempDir(), ""
@@ -51,7 +52,9 @@ func startLateS3(t *testing.T, count int, more ...string) *lateS3 {
 }
 
 func (c *lateS3) client(node int) faulttest.SickClient {
-	return faulttest.SickClient{Name: "n", Base: c.nodes[node].URL(""), Client: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
+	return faulttest.SickClient{Name: "n", Base: c.nodes[node].URL(""), Client: &http.Client{
+		Transport: &http.Transport{DisableKeepAlives: true},
+	}}
 }
 
 // delay makes all reads of data late. The ranges that blocks chooses wait until the repair.

@@ -23,7 +23,8 @@ import (
 func testStolenNode(t *testing.T, u *faulttest.UpstreamGlance) {
 	n := testenv.Glimpse(t, "registry.url=http://"+u.Addr)
 	token := u.Keystone.Token(t, "demo", "demopw", "demo")
-	a, other := nodetest.On(t, n.API).WithToken(token), nodetest.On(t, u.Glance).WithToken(u.Keystone.Token(t, "alt", "altpw", "alt"))
+	a := nodetest.On(t, n.API).WithToken(token)
+	other := nodetest.On(t, u.Glance).WithToken(u.Keystone.Token(t, "alt", "altpw", "alt"))
 	images := map[string]string{} // first bytes of each image
 	for name, owner := range map[string]nodetest.API{"own": a, "foreign": other} {
 		file := filepath.Join(t.TempDir(), name)

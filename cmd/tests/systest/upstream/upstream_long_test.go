@@ -36,7 +36,8 @@ func TestEachStoreOfGlanceSendsImageOnce(t *testing.T) {
 	u := faulttest.NewThrottlingProxy(t)
 	u.To.Store(&g.Addr)
 	cert, key := testenv.Certificate(t)
-	nodes := nodetest.StartUpstreamCluster(t, nodetest.OverTLS(t, "http://"+u.Addr, cert, key), "registry.ca_file="+cert)
+	nodes := nodetest.StartUpstreamCluster(t, nodetest.OverTLS(t, "http://"+u.Addr, cert, key),
+		"registry.ca_file="+cert)
 	file := filepath.Join(t.TempDir(), "image")
 	const size = 1<<30 + 7
 	nodetest.WriteRandom(t, file, size)

@@ -21,13 +21,15 @@ func TestCacheInFrontOfGlimpse(t *testing.T) {
 	a.Upload(id, file)
 	a.CheckDownload(id, file)
 	// A service that removes the cached data of deleted images must not run: the node itself has no images.
-	nodetest.On(t, n.Ops).Text("POST", "/services", `{"do": "run", "name": "cache-reports"}`, "Content-Type", "application/json")
+	nodetest.On(t, n.Ops).Text("POST", "/services", `{"do": "run", "name": "cache-reports"}`,
+		"Content-Type", "application/json")
 	central.Stop()
 	a.CheckDownload(id, file)
 	if code, _ := a.Text("GET", "/v2/images", ""); code != 503 {
 		t.Errorf("a list during the outage: %d", code)
 	}
-	if sent := nodetest.ReadMetric(t, n, `glimpse_origin_read_bytes_total{for="fill",store="upstream"}`); sent != 9<<20+7 {
+	sent := nodetest.ReadMetric(t, n, `glimpse_origin_read_bytes_total{for="fill",store="upstream"}`)
+	if sent != 9<<20+7 {
 		t.Errorf("%v bytes were read from the upstream service", sent)
 	}
 	if out := testenv.Run(t, nil, testenv.Binary(t), append([]string{"top", "--once"}, n.Args()...)...); !strings.Contains(out, "stores sent 9.0 MiB") {
@@ -58,9 +60,11 @@ func TestClusterInFrontOfGlimpse(t *testing.T) {
 	nodes := nodetest.StartUpstreamCluster(t, central.URL(""))
 	file := filepath.Join(dir, "image")
 	nodetest.WriteRandom(t, file, size)
-	printed, _ := nodetest.CommandRunner{T: t, Endpoint: nodes[0].URL("")}.MustRun("push", "-q", file, "--name", "pushed")
+	printed, _ := nodetest.CommandRunner{T: t, Endpoint: nodes[0].URL("")}.MustRun("push", "-q", file,
+		"--name", "pushed")
 	id := strings.TrimSpace(printed)
-	if m := nodetest.On(t, central.API).Show(id); m["status"] != "active" || m["os_hash_value"] != nodetest.SHA512(t, file) {
+	if m := nodetest.On(t, central.API).Show(id); m["status"] != "active" ||
+		m["os_hash_value"] != nodetest.SHA512(t, file) {
 		t.Fatalf("the pushed image: %v", m)
 	}
 	var clients sync.WaitGroup

@@ -87,7 +87,8 @@ func newGlanceComparison(t *testing.T) *glanceComparison {
 	dsn, k := testenv.MariaDB(t), testenv.Keystone(t)
 	testenv.GlanceDB(t, dsn)
 	c := &glanceComparison{
-		t: t, random: testkit.Rand(t), disk: faulttest.MountSmallDisk(t, "1g"), token: k.Token(t, "demo", "demopw", "demo"),
+		t: t, random: testkit.Rand(t), disk: faulttest.MountSmallDisk(t, "1g"),
+		token:  k.Token(t, "demo", "demopw", "demo"),
 		direct: faulttest.NewThrottlingProxy(t), behind: faulttest.NewThrottlingProxy(t),
 	}
 	c.startGlance = func() {
@@ -136,7 +137,9 @@ func (c *glanceComparison) ownerSees(path, text string) bool {
 }
 
 // add adds a request. prepare runs once for the direct client, and once for the client of a node.
-func (c *glanceComparison) add(name string, prepare func(faulttest.SickClient) (send func() error, isDone func() bool)) {
+func (c *glanceComparison) add(
+	name string, prepare func(faulttest.SickClient) (send func() error, isDone func() bool),
+) {
 	r, n := twinRequest{name: name}, c.nodes[c.random.IntN(len(c.nodes))]
 	for i, address := range []string{c.direct.Addr, n.API} {
 		client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
@@ -162,7 +165,8 @@ func (c *glanceComparison) prepare() {
 	c.requests, c.mayLose, c.unreported = nil, 0, c.behind.Sent.Load()-c.reported()
 	c.warm, c.cold = c.store(c.between(1<<10, 6<<20)), c.store(c.between(13<<20, 24<<20))
 	for _, n := range c.nodes {
-		testkit.Must(c.t, faulttest.SickClient{Name: "", Base: n.URL(""), Client: http.DefaultClient}.Download(c.t.Context(), c.token, c.warm))
+		client := faulttest.SickClient{Name: "", Base: n.URL(""), Client: http.DefaultClient}
+		testkit.Must(c.t, client.Download(c.t.Context(), c.token, c.warm))
 	}
 	c.addRead("list", "/v2/images?limit=1", []byte(`"images"`))
 	c.addRead("record", "/v2/images/"+c.cold.ID, []byte(c.cold.ID))
@@ -271,7 +275,8 @@ func (c *glanceComparison) slowFirstByte() {
 func (c *glanceComparison) busy() {
 	c.random.Shuffle(len(c.requests), func(i, j int) { c.requests[i], c.requests[j] = c.requests[j], c.requests[i] })
 	for _, n := range c.nodes {
-		nodetest.On(c.t, n.API).Text("GET", "/healthcheck?cluster", "") // a load balancer makes the node watch its parts
+		// A load balancer makes the node watch its parts.
+		nodetest.On(c.t, n.API).Text("GET", "/healthcheck?cluster", "")
 	}
 	testkit.Must(c.t, syscall.Kill(-c.glance.PID(), syscall.SIGSTOP))
 	for _, some := range [][]twinRequest{c.requests[:len(c.requests)/2], c.requests[len(c.requests)/2:]} {
@@ -280,7 +285,8 @@ func (c *glanceComparison) busy() {
 	}
 	for _, n := range c.nodes {
 		ready, _ := nodetest.On(c.t, n.Ops).Text("GET", "/readyz", "")
-		if healthy, _ := nodetest.On(c.t, n.API).Text("GET", "/healthcheck?cluster", ""); ready != 200 || healthy != 200 {
+		if healthy, _ := nodetest.On(c.t, n.API).Text("GET", "/healthcheck?cluster", ""); ready != 200 ||
+			healthy != 200 {
 			c.t.Errorf("a node leaves the load balancer: /readyz %d, /healthcheck %d", ready, healthy)
 		}
 	}

@@ -65,7 +65,9 @@ func (db *Leases) ClaimService(ctx context.Context, name, node string, hold time
 }
 
 // RenewService extends the lease.
-func (db *Leases) RenewService(ctx context.Context, l registry.ServiceLease, hold time.Duration) (held bool, err error) {
+func (db *Leases) RenewService(
+	ctx context.Context, l registry.ServiceLease, hold time.Duration,
+) (held bool, err error) {
 	err = db.write(ctx, "renew service", func(w *engine.Tx) error {
 		held = w.Exec("UPDATE glimpse_services SET lease_until = "+db.dialect.CurrentTime()+" + ?"+
 			" WHERE name = ? AND fence = ? AND paused = 0", hold.Microseconds(), l.Service, l.Fence) > 0
