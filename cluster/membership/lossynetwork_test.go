@@ -26,8 +26,11 @@ type lossyNetwork struct {
 	count      struct{ packets, dropped, doubled, cut, dials int }
 }
 
-func newLossyNetwork(seed uint64) *lossyNetwork {
-	return &lossyNetwork{drop: 0.05, duplicate: 0.02, maxDelay: 20 * time.Millisecond, rnd: rand.New(rand.NewPCG(seed, 9)), transports: map[string]*lossyTransport{}}
+func newLossyNetwork(seed, stream uint64) *lossyNetwork {
+	return &lossyNetwork{
+		drop: 0.05, duplicate: 0.02, maxDelay: 20 * time.Millisecond,
+		rnd: rand.New(rand.NewPCG(seed, stream)), transports: map[string]*lossyTransport{},
+	}
 }
 
 // lossyTransport connects one node to the network.

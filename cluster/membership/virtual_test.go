@@ -34,8 +34,10 @@ type virtualCluster struct {
 
 func nodeAddress(i int) string { return fmt.Sprintf("10.0.%d.%d:7946", i/250, 1+i%250) }
 
-func newVirtualCluster(t *testing.T, profile string, seed uint64) *virtualCluster {
-	c := &virtualCluster{t: t, net: newLossyNetwork(seed), key: NewKey(), profile: profile}
+// newVirtualCluster seeds only the network. memberlist draws its own numbers, so no two runs are the same, and each
+// limit must hold for all draws.
+func newVirtualCluster(t *testing.T, profile string, stream uint64) *virtualCluster {
+	c := &virtualCluster{t: t, net: newLossyNetwork(testkit.Seed(t), stream), key: NewKey(), profile: profile}
 	t.Cleanup(c.finish)
 	return c
 }
@@ -289,6 +291,22 @@ func (c *virtualCluster) countRejected() (n [2]uint64) {
 		n[0], n[1] = n[0]+s.WrongLabel, n[1]+s.WrongKey
 	}
 	return n
+}
+
+// A node that misses the gossip about a failure gets no confirmation of its suspicion. This node is the last one to
+// agree on the placement. In the test, a partition keeps all gossip away from one node.
+func TestSuspicionWithoutConfirmationEndsInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newVirtualCluster(t, LAN, 3)
+		for i := range 5 {
+			c.nodes = append(c.nodes, c.startNode(c.config(i)))
+		}
+		c.waitForOnePlacement(healTimeout, "all nodes joined")
+		time.Sleep(2 * time.Minute)
+		alone := c.nodes[4]
+		c.net.setPartition(map[string]int{alone.config.Bind: 1})
+		c.waitUntil(47*time.Second, "the first failure", func() bool { return alone.NodeCount() < len(c.nodes) })
+	})
 }
 
 // A WAN detects failures later, but a partition heals as fast, however long it lasted.
