@@ -79,7 +79,10 @@ var callsOfData sync.Map
 // Data returns endless bytes that can't be compressed. They depend only on the seed, the name of the test, and the number of
 // earlier calls under this name. The content of an image decides which nodes own its extents, so tests of clusters need Data.
 func Data(t testing.TB) io.Reader {
-	calls, _ := callsOfData.LoadOrStore(t.Name(), new(atomic.Uint64))
+	calls, isKnown := callsOfData.LoadOrStore(t.Name(), new(atomic.Uint64))
+	if _, isTest := t.(*testing.T); isTest && !isKnown {
+		Seed(t) // for the log
+	}
 	return rand.NewChaCha8(sha256.Sum256(fmt.Appendln(nil, seed, t.Name(), calls.(*atomic.Uint64).Add(1))))
 }
 
