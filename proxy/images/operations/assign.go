@@ -15,6 +15,9 @@ import (
 // searchTime limits the search for the files of one call of Assign, so that a silent folder does not stop the reaper.
 const searchTime = 5 * time.Second
 
+// The reaper finds Assign through a type assertion, so it would skip a changed method without an error.
+var _ registry.Assigner = (*Deleter)(nil)
+
 // Assign implements registry.Assigner.
 func (s *Deleter) Assign(ctx context.Context, waiting []registry.Upload, access registry.StoreAccess) (int, error) {
 	search, cancel := context.WithTimeout(ctx, searchTime)
