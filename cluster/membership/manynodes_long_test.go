@@ -33,7 +33,7 @@ func TestHundredNodes(t *testing.T) {
 		c.crash(c.nodes[1])
 		c.waitForOnePlacement(failureTimeout, "a node failed")
 		c.checkOwners()
-		c.partitionAndHeal(failureTimeout) // with so many nodes, a suspicion alone can last 64 seconds
+		c.partitionAndHeal(failureTimeout) // with so many nodes, a suspicion alone can last 96 seconds
 		c.waitForOnePlacement(healTimeout, "a partition")
 	})
 }

@@ -229,12 +229,10 @@ func parseIPPort(key, address string) (string, int, error) {
 	return host, int(port), nil
 }
 
-// profileConfig changes four defaults of memberlist. Probes get more time, because a busy
+// profileConfig changes three defaults of memberlist. Probes get more time, because a busy
 // node with few processors answers late. Nodes exchange their full state more often, because
 // when many nodes start at once, gossip alone does not reach all of them. A node passes news on
 // to more nodes at once: the news arrives sooner, and the number of messages stays the same.
-// A suspicion that nobody confirms ends sooner. A node that has missed the gossip about a failure
-// keeps the failed node in its placement for this time: 54 seconds with 50 nodes.
 func profileConfig(name string) (*memberlist.Config, error) {
 	var mc *memberlist.Config
 	switch name {
@@ -242,7 +240,7 @@ func profileConfig(name string) (*memberlist.Config, error) {
 		mc = memberlist.DefaultLANConfig()
 		mc.ProbeInterval, mc.ProbeTimeout = 2*time.Second, time.Second
 		mc.TCPTimeout, mc.PushPullInterval = 5*time.Second, 10*time.Second
-		mc.GossipNodes, mc.SuspicionMaxTimeoutMult = 6, 4
+		mc.GossipNodes = 6
 	case WAN:
 		mc = memberlist.DefaultWANConfig()
 		mc.TCPTimeout, mc.PushPullInterval = 10*time.Second, 20*time.Second

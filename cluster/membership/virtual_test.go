@@ -151,7 +151,9 @@ func TestClusterRecoversOnLossyNetwork(t *testing.T) {
 				}
 				c.waitForOnePlacement(healTimeout, "all nodes joined")
 				c.restartNodes(min(size/3, 2))
-				c.partitionAndHeal(2 * time.Minute)
+				// With 50 nodes, the first probe of a lost node can come after 42 seconds. A suspicion that no other
+				// node confirms then lasts 82 seconds.
+				c.partitionAndHeal(failureTimeout)
 				c.waitForOnePlacement(healTimeout, "a partition")
 				if size < testkit.ManyNodes { // these steps would take too long
 					c.flap(c.nodes[1])
@@ -291,22 +293,6 @@ func (c *virtualCluster) countRejected() (n [2]uint64) {
 		n[0], n[1] = n[0]+s.WrongLabel, n[1]+s.WrongKey
 	}
 	return n
-}
-
-// A node that misses the gossip about a failure gets no confirmation of its suspicion. This node is the last one to
-// agree on the placement. In the test, a partition keeps all gossip away from one node.
-func TestSuspicionWithoutConfirmationEndsInTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newVirtualCluster(t, LAN, 3)
-		for i := range 5 {
-			c.nodes = append(c.nodes, c.startNode(c.config(i)))
-		}
-		c.waitForOnePlacement(healTimeout, "all nodes joined")
-		time.Sleep(2 * time.Minute)
-		alone := c.nodes[4]
-		c.net.setPartition(map[string]int{alone.config.Bind: 1})
-		c.waitUntil(47*time.Second, "the first failure", func() bool { return alone.NodeCount() < len(c.nodes) })
-	})
 }
 
 // A WAN detects failures later, but a partition heals as fast, however long it lasted.
