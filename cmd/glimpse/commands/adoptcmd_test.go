@@ -13,7 +13,7 @@ import (
 
 func TestAdoptWritesPrivateFileOnce(t *testing.T) {
 	output := filepath.Join(t.TempDir(), "glimpse.yaml")
-	args := []string{"adopt", "--no-connect", "adopt/testdata/kolla-ansible.conf", "--user", "no-such-user", "-o", output}
+	args := []string{"adopt", "--no-connect", "../setup/adopt/testdata/kolla-ansible.conf", "--user", "no-such-user", "-o", output}
 	if code, out, errs := runCommand(args...); code != 7 || out != "" || !strings.Contains(errs, "the table above lists") {
 		t.Fatalf("exit code %d, output %q, errors %q", code, out, errs)
 	}
@@ -37,7 +37,7 @@ func TestAdoptWritesPrivateFileOnce(t *testing.T) {
 }
 
 func TestAdoptPrintsConfiguration(t *testing.T) {
-	code, out, _ := runCommand("adopt", "--no-connect", "adopt/testdata/devstack.conf", "--set", "listen.api=127.0.0.1:1")
+	code, out, _ := runCommand("adopt", "--no-connect", "../setup/adopt/testdata/devstack.conf", "--set", "listen.api=127.0.0.1:1")
 	if code != 7 || !strings.Contains(out, "api: 127.0.0.1:1 # --set\n") || !strings.Contains(out, "# [database] connection\n") {
 		t.Errorf("exit code %d, output %s", code, out)
 	}
