@@ -50,7 +50,7 @@ func TestMembersUseImageCommandsWithKeystone(t *testing.T) {
 	if len(data) != 20 {
 		t.Errorf("pull has written %d bytes", len(data))
 	}
-	s.user("push main.go --visibility public", 4)
+	s.user("push cli.go --visibility public", 4)
 
 	login("reader", "demopw", "demo")
 	s.user("image list --hidden", 0, old)

@@ -20,7 +20,7 @@ func TestPushSetsAttributesThatAreNoText(t *testing.T) {
 	id := s.push("-p os_hidden=true -p protected=True -p min_disk=5 -p min_ram=64 --min-ram 128 -p other=true", 10)
 	s.user("image show --json "+id, 0, `"os_hidden": true`, `"protected": true`, `"min_disk": 5`, `"min_ram": 128`, `"other": "true"`)
 	for _, property := range []string{"os_hidden=perhaps", "min_disk=5G"} {
-		s.user("push main.go -p "+property, 1, "Invalid value")
+		s.user("push cli.go -p "+property, 1, "Invalid value")
 	}
 }
 
@@ -65,8 +65,8 @@ func TestNameMeansCurrentFileAfterHideOthers(t *testing.T) {
 	if again := s.push(daily, 20); again != second {
 		t.Error("the same file has created a second image")
 	}
-	s.user("push main.go --checksum "+strings.Repeat("0", 64)+" "+daily, 5)
-	s.user("push main.go -p os_hidden=true "+daily, 2)
+	s.user("push cli.go --checksum "+strings.Repeat("0", 64)+" "+daily, 5)
+	s.user("push cli.go -p os_hidden=true "+daily, 2)
 	expectVisible(second)
 	third := s.push(daily, 10) // the vendor has withdrawn the second file
 	expectVisible(third)
@@ -82,7 +82,7 @@ func TestNameMeansCurrentFileAfterHideOthers(t *testing.T) {
 func TestPushRefusesPropertiesWithoutEffect(t *testing.T) {
 	s := startTestNode(t)
 	for _, name := range []string{"os_hash_algo", "os_hash_value", "os_glance_verified_hash"} {
-		s.user("push main.go -p "+name+"=abc", 2, name, "--checksum")
+		s.user("push cli.go -p "+name+"=abc", 2, name, "--checksum")
 	}
-	s.user("push main.go -p =debian", 2, "no name")
+	s.user("push cli.go -p =debian", 2, "no name")
 }

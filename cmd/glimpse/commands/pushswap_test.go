@@ -252,7 +252,7 @@ func TestDryRunOfPushChangesNothing(t *testing.T) {
 		}
 	}
 	dry.check(dry.job(2, flags+" --checksum "+strings.Repeat("0", 64)), 5)
-	if out := dry.user("push -q --dry-run main.go", 0); out != "" {
+	if out := dry.user("push -q --dry-run cli.go", 0); out != "" {
 		t.Error(out)
 	}
 }
