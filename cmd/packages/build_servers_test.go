@@ -49,7 +49,7 @@ func runBuild(t *testing.T, dir, setup, target string) error {
 }
 
 func TestReleaseNotesAreTheSectionOfTheVersion(t *testing.T) {
-	out, err := exec.CommandContext(t.Context(), "./release-notes", "0.3.0~5.g1234567").CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "./release-notes", "0.11.0~5.g1234567").CombinedOutput()
 	if err != nil || !strings.HasPrefix(string(out), "Security:\n\n- ") || strings.Contains(string(out), "\n## ") {
 		t.Errorf("%v: %.200s", err, out)
 	}
