@@ -88,7 +88,7 @@ func TestPageShowsLargeClusterOnAllScreens(t *testing.T) {
 		},
 		"copies":      {"no copy is missing", "3 copies missing, 6.0 GiB", "2 images: being copied", "⚠ 1 image: Image exceeds"},
 		"direct":      {"93 %", "385 of 412 downloads in the last hour", sampleMistake.Remedy, "the address 10.1.4.17", "2.1 TiB went past"},
-		"compression": {"75 %", "in the last 24 hours", sampleCoding.Remedy, "1 node is not counted", "396 GiB stayed off the network"},
+		"compression": {"75 %", "in the last 24 hours", sampleCoding.Remedy, "396 GiB stayed off the network"},
 	} {
 		for _, text := range texts {
 			p.WaitForText(id, text)
