@@ -126,7 +126,7 @@ func main() {
 	only := flag.String("run", "", "regular expression for the workloads to run (default: all but scale)")
 	kinds := flag.String("kinds", "", "regular expression for the formats of images to measure (default: all)")
 	flag.StringVar(&o.page, "page", "", "folder of the manual; the results replace the former ones of the same workloads (default: none)")
-	flag.StringVar(&o.beside, "beside", "", "releases to compare this version with, such as 0.4.0,0.5.0; -rounds is the highest number of turns")
+	flag.StringVar(&o.beside, "beside", "", "releases to compare this version with, such as 0.9.0,0.10.0; -rounds is the highest number of turns")
 	flag.Parse()
 	o.size = *size << 20
 	var err error
