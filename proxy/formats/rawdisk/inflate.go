@@ -11,9 +11,9 @@ import (
 // window and no state between calls, and takes half the time of package flate.
 type inflater struct {
 	in   []byte
-	pos  int    // of the next byte that is not in bits
-	bits uint64 // the next bits of the input, lowest first
-	n    int    // number of valid bits; negative after the end of the input
+	pos  int    // of the next byte that n does not count
+	bits uint64 // the next bits of the input, lowest first; zeros follow the end of the input
+	n    int    // number of bits before pos
 
 	fixed     bool // the codes are those of fixedLengths
 	literals  [1<<literalBits + maxSymbols/2<<(maxCode-literalBits)]code
@@ -94,26 +94,33 @@ func (f *inflater) inflate(p, from []byte) error {
 		default:
 			err = errDeflate
 		}
-		if err != nil || f.n < 0 || last == 1 && done < len(p) {
+		if err != nil || f.isAfterEnd() || last == 1 && done < len(p) {
 			return errDeflate
 		}
 	}
 	return nil
 }
 
-// refill makes at least 56 bits available, or all that are left.
+// refill counts at least 56 bits in n. All 64 bits are valid afterwards.
 func (f *inflater) refill() {
-	if f.pos+8 <= len(f.in) {
-		f.bits |= binary.LittleEndian.Uint64(f.in[f.pos:]) << (f.n & 63)
-		f.pos += (63 - f.n) >> 3
-		f.n |= 56
-		return
-	}
-	for ; f.n >= 0 && f.n <= 56 && f.pos < len(f.in); f.pos++ {
-		f.bits |= uint64(f.in[f.pos]) << f.n
-		f.n += 8
-	}
+	f.bits |= f.wordAt(f.pos) << (f.n & 63)
+	f.pos += (63 - f.n) >> 3
+	f.n |= 56
 }
+
+// wordAt returns 8 bytes of the input.
+func (f *inflater) wordAt(pos int) (word uint64) {
+	if pos+8 <= len(f.in) {
+		return binary.LittleEndian.Uint64(f.in[pos : pos+8])
+	}
+	for i := len(f.in) - 1; i >= pos; i-- {
+		word = word<<8 | uint64(f.in[i])
+	}
+	return word
+}
+
+// isAfterEnd reports whether more bits were taken than the input has.
+func (f *inflater) isAfterEnd() bool { return f.pos*8-f.n > len(f.in)*8 }
 
 func (f *inflater) take(n int) int {
 	v := f.bits & (1<<n - 1)
@@ -125,8 +132,8 @@ func (f *inflater) take(n int) int {
 // copyStored copies a block that is not compressed.
 func (f *inflater) copyStored(p []byte, done int) (int, error) {
 	f.take(f.n & 7)
-	at := f.pos - max(f.n, 0)/8 + 4
-	if f.n < 0 || at > len(f.in) || binary.LittleEndian.Uint16(f.in[at-4:]) != ^binary.LittleEndian.Uint16(f.in[at-2:]) {
+	at := f.pos - f.n/8 + 4
+	if at > len(f.in) || binary.LittleEndian.Uint16(f.in[at-4:]) != ^binary.LittleEndian.Uint16(f.in[at-2:]) {
 		return 0, errDeflate
 	}
 	f.pos, f.bits, f.n = min(at+int(binary.LittleEndian.Uint16(f.in[at-4:])), len(f.in)), 0, 0
@@ -166,7 +173,7 @@ func (f *inflater) readCodes() error {
 		case 18:
 			length, repeat = 0, 11+f.take(7)
 		}
-		if f.n < 0 || c&63 == 0 || i+repeat > literals+distances {
+		if c&63 == 0 || i+repeat > literals+distances {
 			return errDeflate
 		}
 		for ; repeat > 0; repeat-- {
@@ -235,37 +242,49 @@ func setCodes(table []code, first int, lengths []byte, symbols []code) bool {
 
 // decode decodes a block with the current codes. done is the number of bytes that p has already.
 func (f *inflater) decode(p []byte, done int) (int, error) {
-next:
+	f.refill()
+	in, n, pos := f.bits, f.n, f.pos // local variables stay in registers
 	for done < len(p) {
-		f.refill()
-		in, n := f.bits, f.n // local variables are faster
+		// A round takes at most 48 bits, so the next code is known before the refill, and need not wait for it.
 		c := f.findLiteral(in)
-		for count := 1; c&isLiteral != 0; count++ {
-			in >>= c & 63
-			n -= int(c & 63)
+		in |= f.wordAt(pos) << (n & 63)
+		pos += (63 - n) >> 3
+		n |= 56
+		before := in
+		in >>= c & 63
+		n -= int(c & 63)
+		if c&isLiteral != 0 {
 			p[done] = byte(c >> 16)
-			if done++; count == 3 || done == len(p) { // there may not be enough bits for a fourth one
-				f.bits, f.n = in, n
-				continue next
+			done++
+			if c = f.literals[in&(1<<literalBits-1)]; c&isLiteral != 0 && done < len(p) { // literals come in runs
+				in >>= c & 63
+				n -= int(c & 63)
+				p[done] = byte(c >> 16)
+				done++
 			}
-			c = f.findLiteral(in)
+			continue
 		}
-		length := c.value(in)
-		f.bits, f.n = in>>(c&63), n-int(c&63)
 		if c&isEnd != 0 {
-			return done, nil
+			break
 		}
-		f.refill()
-		if c = f.distances[f.bits&(1<<distanceBits-1)]; c&isTable != 0 {
-			c = f.distances[c>>16+code(f.bits>>distanceBits)&(1<<(c&63)-1)]
+		length := c.value(before)
+		if c = f.distances[in&(1<<distanceBits-1)]; c&isTable != 0 {
+			c = f.distances[c>>16+code(in>>distanceBits)&(1<<(c&63)-1)]
 		}
-		distance := c.value(f.bits)
-		f.take(int(c & 63))
-		if length == 0 || distance == 0 || distance > done || f.n < 0 {
+		distance := c.value(in)
+		in >>= c & 63
+		n -= int(c & 63)
+		if length == 0 || distance == 0 || distance > done {
 			return 0, errDeflate
+		}
+		if length <= 16 && distance >= length && done+16 <= len(p) { // the usual case needs no loop
+			*(*[16]byte)(p[done : done+16]) = [16]byte(p[done-distance : done-distance+16])
+			done += length
+			continue
 		}
 		done = repeat(p, done, distance, length)
 	}
+	f.bits, f.n, f.pos = in, n, pos
 	return done, nil
 }
 

@@ -82,6 +82,9 @@ func TestInflateReturnsTheSameAsPackageFlate(t *testing.T) {
 			compareInflate(t, len(data)+1, from)
 			compareInflate(t, len(data), from[:len(from)/2])
 			compareInflate(t, len(data)/4, from[:len(from)/2])
+			for missing := range min(12, len(from)) { // the zeros after the input must not pass for data
+				compareInflate(t, len(data), from[:len(from)-missing])
+			}
 			for range 6 {
 				damaged := bytes.Clone(from)
 				damaged[r.IntN(min(len(from), 200))] ^= 1 << r.IntN(8)
