@@ -151,7 +151,7 @@ func (l *workload) restartWithout(c *balancedCloud, count int, files ...string) 
 	running := stormCluster{nodes: c.nodes[:count]}
 	for i, g := range running.nodes {
 		l.check(c.machines[i].Do(g.launch))
-		l.check(waitFor(l.ctx, g.opsURL("/readyz")))
+		l.check(g.waitUntilReady(l.ctx))
 	}
 	l.check(running.waitForMembers(l.ctx))
 }

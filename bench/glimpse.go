@@ -64,6 +64,11 @@ func (g *glimpse) restart(ctx context.Context) (err error) {
 	if err := g.launch(); err != nil {
 		return err
 	}
+	return g.waitUntilReady(ctx)
+}
+
+// waitUntilReady adds the end of the node's log to an error.
+func (g *glimpse) waitUntilReady(ctx context.Context) error {
 	if err := waitFor(ctx, g.opsURL("/readyz")); err != nil {
 		log := readText(filepath.Join(g.dir, filepath.Base(g.binary)+".log"))
 		return fmt.Errorf("%w: %s", err, log[max(0, len(log)-1000):])
