@@ -19,7 +19,7 @@ func (w *writer) adaptRecords(parts *backup.PartWriter, keepsCredentials bool) {
 		w.keepCredentials()
 	}
 	// The cluster of the backup may still work with the same stores.
-	//mutate:delete TestRestoredDatabaseHasNoOwner
+	//mutate:delete TestRestoredDatabaseNeedsClaimAlsoForItsNodes
 	w.Exec(w.db.dialect.InsertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 0, 0)", restoredMember)
 	//mutate:delete cmd/tests/systest/stores.TestUnknownObjectsAreProblemsOnlyAfterARestore/sqlite
 	w.Exec(w.db.dialect.InsertIgnore()+" glimpse_setting (name, value) VALUES (?, 'true')", restoredSetting)

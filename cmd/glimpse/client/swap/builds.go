@@ -62,7 +62,7 @@ func Read(ctx context.Context, s *imageapi.Session, name string) (Builds, error)
 		if hidden, err = list(ctx, s, name, true); err == nil {
 			visible, err = list(ctx, s, name, false)
 		}
-		//mutate:replace TestSwapDuringReadWithdrawsNothing && slices.Equal(before.IDs(), visible.IDs()) =>
+		//mutate:replace TestSwapDuringReadWithdrawsNothing visible.IDs() => before.IDs()
 		if err == nil && slices.Equal(before.IDs(), visible.IDs()) {
 			return slices.SortedFunc(slices.Values(append(hidden, visible...)), Compare), nil
 		}

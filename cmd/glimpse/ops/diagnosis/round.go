@@ -109,7 +109,7 @@ func (c *Comparison) readDatabase(ctx context.Context, r *round, withNodes bool)
 		return withNodes && !slices.ContainsFunc(rows, func(row registry.NodeRow) bool { return row.ID == m.ID && row.Epoch >= m.Epoch })
 	}
 	for _, n := range r.nodes {
-		//mutate:replace TestNodeOnCopyOfDatabaseIsNamed lacksRow(n.Member) => false
+		//mutate:replace TestNodeOnCopyOfDatabaseIsNamed && lacksRow => && false && lacksRow
 		if n.ID != r.self.ID && n.SecretID != "" && isMember(n.ID) && (n.SecretID != r.self.SecretID || n.InDatabase && lacksRow(n.Member)) {
 			r.apart = append(r.apart, n.ID)
 		}
