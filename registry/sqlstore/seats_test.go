@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
@@ -195,7 +196,11 @@ func TestRestoredDatabaseNeedsClaimAlsoForItsNodes(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
 		dbtest.Upload(t, db.Registry, "a", "key") // by n1
-		dbtest.ExecAll(t, db.pool, "INSERT INTO glimpse_members VALUES ('"+restoredMember+"', 0, 0)")
+		var backup bytes.Buffer
+		_, err := db.Backup(t.Context(), &backup)
+		testkit.Must(t, err)
+		_, err = db.Restore(t.Context(), bytes.NewReader(backup.Bytes()), true)
+		testkit.Must(t, err)
 		checkRefusal(t, "n1", startNode(t, Config{URL: url}, "n1"), errUnclaimed)
 	})
 }
