@@ -30,7 +30,7 @@ func startCloud(t *testing.T, c Config) *DB {
 	return db
 }
 
-// startBorn is startNode for a database whose birth differs from the real one, as that of a dump at the same address.
+// startBorn starts a node that sees another creation time of the database, as after a dump at the same address.
 func startBorn(t *testing.T, c Config, id string, born time.Time) *DB {
 	t.Helper()
 	db := openDB(t, c)

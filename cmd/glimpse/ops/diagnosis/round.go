@@ -29,7 +29,7 @@ type question struct {
 	PathOnly bool `json:"path_only,omitempty"` // the answer may be empty
 }
 
-// round is what one node has learned from all others at one time.
+// A round has the answers of all other nodes to one node, at one time.
 type round struct {
 	self      sample
 	nodes     []sample // those that have answered, with this node, by name
