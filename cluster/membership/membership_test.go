@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -84,7 +85,12 @@ func TestNodesJoinChangeStateFailAndRestart(t *testing.T) {
 	again.Self.Epoch, again.Bind = 4, third.Address()
 	fourth := startNode(t, again)
 	waitForMembers(t, a, b, fourth)
-	testkit.WaitUntil(t, "the earlier starts are removed", func() bool { return len(a.gossip.Members()) == 3 })
+	for _, n := range []*testNode{a, b, fourth} { // a node that still knows an earlier start can pass it on
+		testkit.WaitUntil(t, "the earlier starts are removed", func() bool {
+			members := n.GossipMembers()
+			return len(members) == 3 && slices.Contains(members, fourth.Self())
+		})
+	}
 	waitForMembers(t, a, b, fourth)
 
 	// A node that leaves does not count as failed, and the others don't try to reach it.
