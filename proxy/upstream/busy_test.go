@@ -208,6 +208,7 @@ func TestRequestsEndWhenUpstreamIsGone(t *testing.T) {
 					t.Errorf("%s after %s: %v", name, time.Since(began), err)
 				}
 			}
+			synctest.Wait() // a probe in the background decides about the outage
 			if !n.Client.isGone() {
 				t.Errorf("%v is no outage", cause)
 			}
