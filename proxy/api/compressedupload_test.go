@@ -86,6 +86,13 @@ func TestDamagedCompressedUploadActivatesNothing(t *testing.T) {
 	refuse("empty", "")
 	refuse("too long", zstdFrame(data), imageSizeHeader, "999")
 	refuse("too short", zstdFrame(data), imageSizeHeader, "1001")
+	// A request without a length has no body, so no decoder sees it.
+	path := ownImagesPath + id + "/file.zst"
+	_, answer := n.sendRaw(formatRequest("PUT", path, memberToken, "Content-Type: application/octet-stream"))
+	if r := readResponse(t, answer); r.code != 400 {
+		t.Errorf("no body: %d %s", r.code, r.body)
+	}
+	n.checkStatus("no body", id, image.Queued)
 }
 
 func TestSizeLimitCountsDecodedBytes(t *testing.T) {

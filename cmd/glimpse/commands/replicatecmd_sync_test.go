@@ -65,16 +65,18 @@ func TestSyncDeletesOnlyItsOwnCopies(t *testing.T) {
 	elsewhere := p.from.add("admin", publicImage+`"name": "elsewhere"`)
 	p.run("admin", "copy gone unselected", 0)
 	p.run("admin", "copy given --to-project bob", 0)
+	assigned := p.from.add("admin", publicImage+`"name": "assigned"`)
+	p.run("admin", "copy assigned --to-project admin", 0) // the owner is the same, but the job is another one
 	t.Setenv("OS_TOKEN", "admin")
 	p.run("admin", "copy elsewhere --from "+p.from.url, 0) // another address is another source
 	tags, err := json.Marshal(swap.Tags(p.to.show(gone)))
 	testkit.Must(t, err)
 	cloned, own := p.to.add("admin", publicImage+`"tags": `+string(tags)), p.to.add("admin", publicImage+`"name": "gone"`)
-	for _, id := range []string{gone, unselected, given, elsewhere} {
+	for _, id := range []string{gone, unselected, given, assigned, elsewhere} {
 		p.from.must("admin", "DELETE", "/"+id, "")
 	}
 	p.run("admin", "sync --visibility public", 0, gone+" (gone): deleted", " 1 deleted")
-	for _, id := range []string{unselected, given, elsewhere, cloned, own} {
+	for _, id := range []string{unselected, given, assigned, elsewhere, cloned, own} {
 		p.to.expect(id, `"status": "active", "os_hidden": false`)
 	}
 }

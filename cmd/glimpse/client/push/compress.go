@@ -131,7 +131,8 @@ func (u *zstdUpload) encode(ctx context.Context, out *relay, delivered func() in
 		}
 		buf, err = compression.AppendBlocks(buf[:0], b.data, effort)
 		isTiny := len(buf) < len(b.data)/maxRatio
-		//mutate:false TestZerosStayCloseToSlowNode
+		//mutate:replace TestZerosStayCloseToSlowNode isTiny && => isTiny && false &&
+		//mutate:false TestZerosFillSocketsWithoutProgress
 		if err == nil && isTiny && !u.window.admits(ctx, sent) {
 			buf, err = compression.AppendBlocks(buf[:0], b.data, compression.ShrinkNothing)
 		}

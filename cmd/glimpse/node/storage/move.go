@@ -177,7 +177,7 @@ func (a *Admin) FinishMove(ctx context.Context, move Move) (waits bool, err erro
 		return false, err
 	}
 	isVerified := func(l image.Location) bool { return l.ID == move.verified && origin.IsReadable(l) }
-	//mutate:false TestMoveComparesCopiesWithoutHash
+	//mutate:false TestMoveKeepsOldCopyIfNewOneWasReplaced
 	if !slices.ContainsFunc(m.Locations, isVerified) {
 		return false, errors.New("the new copy was removed or replaced meanwhile")
 	}

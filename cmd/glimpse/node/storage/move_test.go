@@ -72,6 +72,31 @@ func TestMoveComparesCopiesWithoutHash(t *testing.T) {
 	}
 }
 
+// Nobody has compared the replacement with the old copy.
+func TestMoveKeepsOldCopyIfNewOneWasReplaced(t *testing.T) {
+	oldFolder, newFolder := t.TempDir(), t.TempDir()
+	a, m := openForMove(t, oldFolder, newFolder)
+	testkit.Must(t, os.WriteFile(filepath.Join(newFolder, m.ID), []byte("data"), 0o600))
+	move, err := a.BeginMove(t.Context(), m.ID, "old", "new", nil)
+	testkit.Must(t, err)
+	addReader(t, a)
+	moves := []Move{move}
+	_, err = a.ConfirmMoves(t.Context(), "new", moves)
+	testkit.Must(t, err)
+
+	other := filepath.Join(newFolder, m.ID+"-other")
+	testkit.Must(t, os.WriteFile(other, []byte("date"), 0o600))
+	_, err = a.DB.Images.Update(t.Context(), m.ID, func(m *image.Image) error {
+		m.Locations[1] = image.LocationIn("new", secret.Text("file://"+other))
+		return nil
+	})
+	testkit.Must(t, err)
+	if _, err := a.FinishMove(t.Context(), moves[0]); err == nil || !strings.Contains(err.Error(), "replaced") {
+		t.Errorf("got %v", err)
+	}
+	expectAfterReaper(t, a, m, true)
+}
+
 func TestMoveRefusesTheSameFileUnderAnotherName(t *testing.T) {
 	folder, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
 	testkit.Must(t, os.Symlink(folder, link))
