@@ -40,7 +40,7 @@ func (p sharedDeployment) of(t *testing.T) sharedDeployment {
 // serves all images and deletes the images of the other.
 func (p sharedDeployment) exchange(s nodetest.ComparedStore, announced ...bool) {
 	p.t.Helper()
-	before := p.reads(s.ID)
+	before := p.readBytes(s.ID)
 	for _, size := range announced {
 		first, second := p.upload(p.theirs, s.ID, size), p.upload(p.ours, s.ID, size)
 		p.compareRecords(s, first, second)
@@ -56,8 +56,9 @@ func (p sharedDeployment) exchange(s nodetest.ComparedStore, announced ...bool) 
 		p.remove(p.ours, first)
 		p.remove(p.theirs, second)
 	}
-	if n := p.reads(s.ID) - before; n < float64(3*len(announced)) {
-		p.t.Errorf("%v reads of the origin", n)
+	// The node has its own uploads in the cache. One read of an image of the Glance can serve its hash and all clients.
+	if n := p.readBytes(s.ID) - before; n < float64(len(announced))*float64(nodetest.FileSize(p.t, p.file)) {
+		p.t.Errorf("the node has read only %v bytes from the store", n)
 	}
 	if left := s.In(p.t); len(left) > 0 {
 		p.t.Errorf("remaining objects: %v", left)
@@ -114,13 +115,13 @@ func (p sharedDeployment) oldForms(s nodetest.ComparedStore) {
 			p.theirs.CheckDownload(id, p.file)
 		}
 		p.relocate(id, url, "{}")
-		before := p.reads(s.ID)
+		before := p.readBytes(s.ID)
 		if m := p.ours.Show(id); m["stores"] != s.ID {
 			p.t.Errorf("%s: stores is %v", url, m["stores"])
 		}
 		p.checkRange(id)
 		p.ours.CheckDownload(id, p.file)
-		if p.reads(s.ID) == before {
+		if p.readBytes(s.ID) == before {
 			p.t.Errorf("%s: the origin was not read", url)
 		}
 		if f.Short && s.Age != nil {
@@ -195,15 +196,18 @@ func (p sharedDeployment) checkRange(id string) {
 	}
 }
 
-// reads returns the number of reads of Glimpse from a store.
-func (p sharedDeployment) reads(store string) (n float64) {
+// readBytes returns the bytes that Glimpse has read from a store.
+func (p sharedDeployment) readBytes(store string) (sum float64) {
 	p.t.Helper()
 	_, text := nodetest.On(p.t, p.n.Ops).Text("GET", "/metrics", "")
 	for l := range strings.Lines(text) {
-		if rest, ok := strings.CutPrefix(l, `glimpse_origin_reads_total{store="`+store+`"} `); ok {
-			_, err := fmt.Sscan(rest, &n)
+		name, value, _ := strings.Cut(l, `,store="`+store+`"} `)
+		if strings.HasPrefix(name, "glimpse_origin_read_bytes_total{") && value != "" {
+			var n float64
+			_, err := fmt.Sscan(value, &n)
 			testkit.Must(p.t, err)
+			sum += n
 		}
 	}
-	return n
+	return sum
 }
