@@ -16,9 +16,9 @@ import (
 
 func TestErrorsDoNotContainPasswords(t *testing.T) {
 	for _, url := range []string{
-		"mysql://u:s3cret@127.0.0.1:1/db", "mysql://u:s3cret@127.0.0.1", "mysql://u:s3cret%zz@h/db", "postgres://u:s3cret@h/db",
-		"s3cret", "mysql://u:s3cret@127.0.0.1:1/db?tls=s3cret", "mysql://u:p@h:port/s3cret",
-		"sqlite:/nowhere/at/all/r.db",
+		"mysql://u:s3cret@127.0.0.1:1/db", "mysql://u:s3cret@127.0.0.1", "mysql://u:s3cret%zz@127.0.0.1:1/db",
+		"postgres://u:s3cret@127.0.0.1:1/db", "s3cret", "mysql://u:s3cret@127.0.0.1:1/db?tls=s3cret",
+		"mysql://u:p@127.0.0.1:port/s3cret", "sqlite:/nowhere/at/all/r.db",
 	} {
 		db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: url})
 		if err == nil {
