@@ -19,7 +19,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// zstdFrame returns what an ordinary encoder makes of the data.
+// zstdFrame compresses data to one standard zstd frame.
 func zstdFrame(data []byte, options ...zstd.EOption) string {
 	e, _ := zstd.NewWriter(nil, append(options, zstd.WithEncoderConcurrency(1), zstd.WithZeroFrames(true))...)
 	return string(e.EncodeAll(data, nil))
