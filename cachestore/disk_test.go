@@ -17,6 +17,11 @@ import (
 // nothingDirty returns a condition for eventually: no chunk waits for the disk.
 func nothingDirty(s *Store) func() bool { return func() bool { return s.Stats().BuffersDirty == 0 } }
 
+// onDisk also waits for the end of each write. A write that still runs removes its file if the chunk leaves the memory.
+func onDisk(s *Store, d *fakeDisk, chunks int) func() bool {
+	return func() bool { return d.count() == chunks && nothingDirty(s)() }
+}
+
 // The image is larger than the memory. Later reads use the disk and not the origin.
 func TestEvictedChunksAreReadFromDisk(t *testing.T) {
 	for _, once := range []bool{false, true} {

@@ -35,7 +35,7 @@ func TestVerifyResidentRemovesOnlyCorruptCopies(t *testing.T) {
 			s := openStore(t, cfg, d)
 			l := s.NewLevel("home", from)
 			expectRange(t, l, testObject(data), 0, -1, data)
-			testkit.WaitUntil(t, "all chunks are on disk", func() bool { return d.count() == 4 })
+			testkit.WaitUntil(t, "all chunks are on disk", onDisk(s, d, 4))
 			k := chunkID{"p:test", 2}
 			if e := s.memory.pin(k); e != nil {
 				if c.memory {
@@ -240,14 +240,13 @@ func TestOnlyKeptChunksAreRestored(t *testing.T) {
 		}
 	}
 	expectRange(t, client, o, 0, -1, data)
-	testkit.WaitUntil(t, "all chunks are on disk", func() bool { return d.count() == last+1 })
 	for _, c := range []struct {
 		index             int
 		popular, restored bool
 		from              *origin
 	}{{0, false, true, own}, {last, true, true, owner}, {last, false, false, owner}} {
 		popular = c.popular
-		testkit.WaitUntil(t, "the chunk is on disk", func() bool { _, _, _, ok := d.Lookup(o.Key, c.index); return ok })
+		testkit.WaitUntil(t, "all chunks are on disk", onDisk(s, d, last+1))
 		damage(c.index)
 		before, _ := c.from.stats()
 		restored, err := client.Restore(t.Context(), o, c.index)
