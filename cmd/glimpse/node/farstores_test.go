@@ -174,7 +174,12 @@ func TestNodesAndCommandsWorkInStoresOfOtherZones(t *testing.T) {
 		m, err = command.DB.Images.Get(t.Context(), id)
 		testkit.Must(t, err)
 		testkit.Must(t, command.Copier.Copy(t.Context(), m, way.away, nil))
-		c.expectFiles(way.away, id)
+		// If the updater has joined in the deletion, the plain name rests, and the copy gets a longer one.
+		m, err = command.DB.Images.Get(t.Context(), id)
+		testkit.Must(t, err)
+		i := slices.IndexFunc(m.Locations, func(l image.Location) bool { return l.Metadata["store"] == way.away })
+		name := path.Base(m.Locations[i].URL.Reveal())
+		c.expectFiles(way.away, name)
 		if r, err := command.CheckStore(t.Context(), *command.Stores().ByID(way.away)); err != nil || r.Unfinished != "0" {
 			t.Errorf("check: %+v %v", r, err)
 		}
@@ -188,7 +193,7 @@ func TestNodesAndCommandsWorkInStoresOfOtherZones(t *testing.T) {
 		})
 
 		// The far copy is confirmed before the near one goes.
-		file := filepath.Join(c.dir, way.away, id)
+		file := filepath.Join(c.dir, way.away, name)
 		testkit.Must(t, os.Rename(file, file+".aside"))
 		u.expect(403, "DELETE", "/v2/stores/"+way.near+"/"+id, "")
 		testkit.Must(t, os.Rename(file+".aside", file))
@@ -206,7 +211,7 @@ func TestNodesAndCommandsWorkInStoresOfOtherZones(t *testing.T) {
 		for _, up := range owners.Uploads {
 			far.Dispose(t.Context(), up.Upload)
 		}
-		c.expectFiles(way.away, id)
+		c.expectFiles(way.away, name)
 
 		u.expect(204, "DELETE", img, "")
 		c.expectFiles(way.away)
