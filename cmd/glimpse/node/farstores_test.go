@@ -244,7 +244,7 @@ func TestZoneWithoutNodeIsServedByNodesWithCredentials(t *testing.T) {
 	u.with("X-Image-Meta-Store", "other").expect(204, "PUT", img+"/file", "data")
 }
 
-// statFrom asks a worker in the name of a node, whatever its role is.
+// statFrom sends a request to the worker with the identity of the caller. The caller can have any role.
 func statFrom(t *testing.T, caller, worker *testNode) error {
 	service := farstore.New(farstore.Config{
 		Registry: sqltest.JoinParts(caller.db),
