@@ -25,7 +25,7 @@ import (
 //	           0: a stop without a time
 
 const (
-	// restoredMember is a row that waits. It stands for the nodes of a backup, which has no table of nodes.
+	// restoredMember is a row that waits. It replaces the list of a backup, whose nodes may still use the original.
 	restoredMember = "restored"
 
 	// sealPrefix begins the row that ties the list to the cluster secret. So the list of one database does not count for the

@@ -9,16 +9,21 @@ import (
 
 // adaptRecords accounts for all that may have happened since the backup.
 func (w *writer) adaptRecords(parts *backup.PartWriter, keepsCredentials bool) {
+	smallRow := backup.TransactionSize{Rows: 1, Bytes: 1000}
 	// Hosts need time to renew their holds, which may have expired since the backup.
-	expires, changedHold := w.Now().Add(registry.HoldLife).UnixMicro(), backup.TransactionSize{Rows: 1, Bytes: 1000}
+	expires := w.Now().Add(registry.HoldLife).UnixMicro()
 	//mutate:delete TestHeldImageOutlivesPurgesAndRestores
-	parts.ExecInParts(changedHold, "UPDATE glimpse_holds SET expires = ? WHERE image_id <> ? AND expires <> ?", expires, holdsMark, expires)
+	parts.ExecInParts(smallRow, "UPDATE glimpse_holds SET expires = ? WHERE image_id <> ? AND expires <> ?",
+		expires, holdsMark, expires)
 	//mutate:delete proxy/images/operations.TestRestoreKeepsTheObjectThatHasTheNameNow
 	w.forgetReusableNames(parts)
 	if keepsCredentials {
 		w.keepCredentials()
 	}
-	// The cluster of the backup may still work with the same stores.
+	// The cluster of the backup may still work with the same stores, even with the same ids and the same address of its
+	// database. So the owners and the claims in the backup don't count.
+	//mutate:delete TestRestoredDatabaseNeedsClaimAlsoForItsNodes
+	parts.ExecInParts(smallRow, "DELETE FROM glimpse_members")
 	//mutate:delete TestRestoredDatabaseNeedsClaimAlsoForItsNodes
 	w.Exec(w.db.dialect.InsertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 0, 0)", restoredMember)
 	//mutate:delete cmd/tests/systest/stores.TestUnknownObjectsAreProblemsOnlyAfterARestore/sqlite

@@ -192,17 +192,44 @@ func TestImagesFromADumpOfGlanceNeedAClaim(t *testing.T) {
 	})
 }
 
+// A rehearsal of a recovery can have the ids of the original nodes, and their address of the database.
 func TestRestoredDatabaseNeedsClaimAlsoForItsNodes(t *testing.T) {
-	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
-		db := openSyncedDB(t, Config{URL: url})
-		dbtest.Upload(t, db.Registry, "a", "key") // by n1
-		var backup bytes.Buffer
-		_, err := db.Backup(t.Context(), &backup)
-		testkit.Must(t, err)
-		_, err = db.Restore(t.Context(), bytes.NewReader(backup.Bytes()), true)
-		testkit.Must(t, err)
-		checkRefusal(t, "n1", startNode(t, Config{URL: url}, "n1"), errUnclaimed)
-	})
+	for name, prepare := range map[string]func(*testing.T, Config) *DB{
+		"running owner": startCloud,
+		"stopped owner": func(t *testing.T, c Config) *DB {
+			db := startCloud(t, c)
+			testkit.Must(t, db.Owners.Leave(t.Context()))
+			return db
+		},
+		"claim": func(t *testing.T, c Config) *DB {
+			db := openSyncedDB(t, c)
+			dbtest.Upload(t, db.Registry, "a", "key")
+			claim(t, db)
+			return db
+		},
+		"no list of owners": func(t *testing.T, c Config) *DB {
+			db := openSyncedDB(t, c)
+			dbtest.Upload(t, db.Registry, "a", "key") // by n1
+			return db
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dbtest.RunOnEngines(t, func(t *testing.T, url string) {
+				c := Config{URL: url}
+				db := prepare(t, c)
+				var backup bytes.Buffer
+				_, err := db.Backup(t.Context(), &backup)
+				testkit.Must(t, err)
+				testkit.Must(t, db.Owners.Leave(t.Context()))
+				_, err = db.Restore(t.Context(), bytes.NewReader(backup.Bytes()), true)
+				testkit.Must(t, err)
+				db = startNode(t, c, "n1")
+				checkRefusal(t, "after the restore", db, errUnclaimed)
+				claim(t, db)
+				checkRefusal(t, "after the claim", db, nil)
+			})
+		})
+	}
 }
 
 func TestSeatsLeaveWithTheirNodes(t *testing.T) {

@@ -137,6 +137,8 @@ func (c dbRestore) Run(parent context.Context, k *kong.Context, out io.Writer) e
 		}
 		fmt.Fprintf(out, "restored %d records as of %s\n", r.Rows, r.Created.Format(time.RFC3339))
 		fmt.Fprintln(k.Stderr, "if data was moved, repaired or renamed since then, run glimpse db reattach")
+		fmt.Fprintln(k.Stderr, "the nodes delete no stored data until you run glimpse db claim; "+
+			"never claim a copy whose original is in use")
 		if r.LaterRows > 0 {
 			fmt.Fprintf(out, "left out %d records that only a later version of Glimpse uses; that version restores them, too\n", r.LaterRows)
 		}

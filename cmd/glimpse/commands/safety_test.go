@@ -170,7 +170,7 @@ func TestRestoredCopyDeletesNothingBeforeClaim(t *testing.T) {
 	original.operator("db backup "+backup, 0)
 	database := "registry.url=sqlite:" + filepath.Join(t.TempDir(), "copy.db")
 	commands := testService{t: t, sets: []string{"--set", database, "--set", "data_dir=" + t.TempDir(), "--set", store[0]}}
-	commands.operator("db restore "+backup, 0)
+	commands.operator("db restore "+backup, 0, "glimpse db claim")
 	commands.operator("db restore "+backup, 1, "--replace")
 
 	restored := startTestNode(t, append(store, database)...)
