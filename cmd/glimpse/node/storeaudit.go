@@ -112,6 +112,7 @@ func (s *storeAuditor) services(n *Node, a auditing.Config) []periodic.Service {
 	}
 	auditor := auditing.New(a)
 	s.counting.Store(auditor)
+	n.metrics.registerStoreAuditor(auditor) // downloads find damage too, so the alert needs no audits
 	n.inBackground(s.watchDamage)
 	if c.Node.Role == "client" {
 		return nil
@@ -121,7 +122,6 @@ func (s *storeAuditor) services(n *Node, a auditing.Config) []periodic.Service {
 		return nil
 	}
 	s.running.Store(auditor)
-	n.metrics.registerStoreAuditor(auditor)
 	return []periodic.Service{{Name: "store-auditor", Interval: max(min(auditInterval, c.Audit.StorePeriod/10), time.Second), Pass: auditor.RunOnce, Wake: auditor.Due()}}
 }
 

@@ -38,6 +38,7 @@ func TestStatusNamesDamagedImageAndItsHosts(t *testing.T) {
 		n.request("PUT", "/glimpse/v1/images/"+id+"/holds/hv7", "", "", 204)
 		n.request("GET", "/v2/images/"+id+"/file", "", "", 503)
 		n.waitFor("ops/status.json", 200, "damaged or missing: "+id+"; guests may use this data on hv7")
+		n.waitFor("ops/metrics", 200, "glimpse_damaged_locations 1") // for the alert GlimpseImagesDamaged
 	}
 }
 
