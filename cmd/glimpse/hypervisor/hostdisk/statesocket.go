@@ -29,7 +29,7 @@ const (
 // Errors of AskActivities.
 var (
 	ErrNotRunning = errors.New("no process uses the folder")
-	ErrNoSocket   = errors.New("the process does not report its reads, for example because it has an earlier version")
+	ErrNoSocket   = errors.New("the process does not report its reads; it may be starting, or have an earlier version")
 	ErrHangs      = errors.New("the process does not answer")
 )
 
