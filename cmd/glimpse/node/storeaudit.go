@@ -112,7 +112,7 @@ func (s *storeAuditor) services(n *Node, a auditing.Config) []periodic.Service {
 	}
 	auditor := auditing.New(a)
 	s.counting.Store(auditor)
-	n.metrics.registerStoreAuditor(auditor) // downloads find damage too, so the alert needs no audits
+	n.metrics.registerStoreAuditor(auditor) // also without audits, because a first hash can mark damage
 	n.inBackground(s.watchDamage)
 	if c.Node.Role == "client" {
 		return nil
