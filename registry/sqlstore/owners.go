@@ -25,7 +25,7 @@ import (
 //	           0: a stop without a time
 
 const (
-	// restoredMember is a row that waits. It replaces the list of a backup, whose nodes may still use the original.
+	// restoredMember marks a restored database until a claim. With this row, old heartbeats and uploads name no owners.
 	restoredMember = "restored"
 
 	// sealPrefix begins the row that ties the list to the cluster secret. So the list of one database does not count for the
