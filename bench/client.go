@@ -18,6 +18,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
+
+	"glimpse/bench/testkit"
 )
 
 // writeRandom creates a file of random data, which can't be compressed.
@@ -26,7 +28,9 @@ func writeRandom(path string, size int64) error {
 	if err != nil {
 		return err
 	}
-	if _, err := io.CopyN(f, rand.Reader, size); err != nil {
+	var key [32]byte
+	_, _ = rand.Read(key[:]) // never fails
+	if _, err := io.CopyN(f, testkit.RawDisk(key), size); err != nil {
 		return errors.Join(err, f.Close())
 	}
 	return f.Close()

@@ -60,6 +60,18 @@ func (s *lockedSource) Uint64() uint64 {
 	return s.source.Uint64()
 }
 
+// RawDisk returns endless bytes that can't be compressed and depend only on the key. Their first sector never has the
+// signature of a partition table. One of 65,536 random sectors has it, and a node refuses such a disk, as Glance does.
+func RawDisk(key [32]byte) io.Reader {
+	var sector [512]byte
+	_, _ = rand.NewChaCha8(key).Read(sector[:]) // never fails
+	//mutate:false TestRawDiskHasNoPartitionTable
+	if string(sector[510:]) == "\x55\xaa" {
+		return RawDisk(sha256.Sum256(key[:]))
+	}
+	return rand.NewChaCha8(key)
+}
+
 var callsOfBytes atomic.Uint64
 
 // Bytes returns n bytes that can't be compressed. Each call returns other bytes, because images
@@ -69,7 +81,7 @@ func Bytes(n int) []byte {
 	binary.LittleEndian.PutUint64(key[:], seed)
 	binary.LittleEndian.PutUint64(key[8:], callsOfBytes.Add(1))
 	b := make([]byte, n)
-	_, _ = rand.NewChaCha8(key).Read(b) // never fails
+	_, _ = RawDisk(key).Read(b) // never fails
 	return b
 }
 
@@ -83,7 +95,7 @@ func Data(t testing.TB) io.Reader {
 	if _, isTest := t.(*testing.T); isTest && !isKnown {
 		Seed(t) // for the log
 	}
-	return rand.NewChaCha8(sha256.Sum256(fmt.Appendln(nil, seed, t.Name(), calls.(*atomic.Uint64).Add(1))))
+	return RawDisk(sha256.Sum256(fmt.Appendln(nil, seed, t.Name(), calls.(*atomic.Uint64).Add(1))))
 }
 
 // DataBytes returns n bytes of Data.

@@ -2,7 +2,10 @@ package testkit
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
+	"io"
+	"math/rand/v2"
 	"runtime"
 	"slices"
 	"sync"
@@ -60,6 +63,24 @@ func TestPropertyGetsTheSameValuesInEachRun(t *testing.T) {
 	}
 	if !slices.Equal(runs[0], runs[1]) || len(slices.Compact(runs[0])) < 2 {
 		t.Errorf("the runs got %v and %v", runs[0], runs[1])
+	}
+}
+
+func TestRawDiskHasNoPartitionTable(t *testing.T) {
+	firstSector := func(r io.Reader) []byte {
+		sector := make([]byte, 512)
+		_, err := io.ReadFull(r, sector)
+		Must(t, err)
+		return sector
+	}
+	signature := []byte{0x55, 0xaa}
+	var key [32]byte
+	for n := uint64(0); !bytes.HasSuffix(firstSector(rand.NewChaCha8(key)), signature); n++ {
+		binary.LittleEndian.PutUint64(key[:], n)
+	}
+	first, second := firstSector(RawDisk(key)), firstSector(RawDisk(key))
+	if bytes.HasSuffix(first, signature) || !bytes.Equal(first, second) {
+		t.Errorf("the first sectors for the key %x end with %x and %x", key, first[510:], second[510:])
 	}
 }
 

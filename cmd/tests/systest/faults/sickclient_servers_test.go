@@ -28,11 +28,14 @@ type sickImages struct {
 	otherStore     []faulttest.SickImage
 }
 
-// largeImageData is the same for all cells, which saves memory.
-var largeImageData = sync.OnceValue(func() []byte { return testkit.Bytes(largeImageSize) })
+// largeImageData has the running and the large image. Both are the same for all cells, which saves memory.
+var largeImageData = sync.OnceValues(func() (running, large []byte) {
+	return testkit.Bytes(runningImageSize), testkit.Bytes(largeImageSize)
+})
 
 func addSickImages(t *testing.T, small int, add func(data []byte) (faulttest.SickImage, error)) sickImages {
-	contents := [][]byte{largeImageData()[1:runningImageSize], largeImageData()}
+	running, large := largeImageData()
+	contents := [][]byte{running, large}
 	for i := range small + 1 {
 		contents = append(contents, testkit.Bytes(smallImageSize+i)) // the names on the web server contain the size
 	}

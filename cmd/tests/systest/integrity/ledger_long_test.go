@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // ledger sends the requests of clients to several servers, and records what the answers promise.
@@ -152,7 +153,7 @@ func (l *ledger) addImage(r *rand.Rand) {
 		return
 	}
 	v := &trackedImage{id: m.ID, status: "queued", working: true, data: make([]byte, 1+r.IntN(6<<20))}
-	_, _ = rand.NewChaCha8([32]byte{byte(r.Uint32()), byte(r.Uint32()), byte(r.Uint32())}).Read(v.data) // never fails
+	_, _ = testkit.RawDisk([32]byte{byte(r.Uint32()), byte(r.Uint32()), byte(r.Uint32())}).Read(v.data) // never fails
 	l.mu.Lock()
 	l.images = append(l.images, v)
 	l.mu.Unlock()

@@ -5,7 +5,6 @@ package integrity
 import (
 	"bytes"
 	"encoding/json"
-	"math/rand/v2"
 	"net/http"
 	"strings"
 	"time"
@@ -18,7 +17,7 @@ import (
 // with cold caches while the nodes have no database. The sound image stays in the ledger.
 func (c *sharedCloud) rotDuringOutage() {
 	data := make([]byte, 1+c.r.IntN(9<<20))
-	_, _ = rand.NewChaCha8([32]byte{1, byte(c.r.Uint32()), byte(c.r.Uint32())}).Read(data) // never fails
+	_, _ = testkit.RawDisk([32]byte{1, byte(c.r.Uint32()), byte(c.r.Uint32())}).Read(data) // never fails
 	rotted, sound := c.uploadTwin(data), c.uploadTwin(data)
 	for _, url := range queryTexts(c.t, c.db, "SELECT value FROM image_locations WHERE deleted = 0 AND image_id = '"+rotted.id+"'") {
 		testkit.Must(c.t, flipStoredByte(strings.TrimPrefix(url, "file://"), int64(c.r.IntN(len(data)))))

@@ -227,7 +227,7 @@ func readAnswer(resp *http.Response, err error, want int) ([]byte, error) {
 
 func (s *soak) upload(r *rand.Rand) error {
 	data := make([]byte, r.IntN(12<<20)+1)
-	c := rand.NewChaCha8([32]byte{byte(r.Uint64()), byte(r.Uint64()), byte(r.Uint64())})
+	c := testkit.RawDisk([32]byte{byte(r.Uint64()), byte(r.Uint64()), byte(r.Uint64())})
 	_, _ = c.Read(data) // never fails
 	if r.IntN(2) == 0 {
 		clear(data[len(data)/3 : len(data)/3*2])

@@ -3,7 +3,6 @@
 package stores
 
 import (
-	"crypto/rand"
 	"crypto/sha512"
 	"encoding/hex"
 	"fmt"
@@ -30,7 +29,7 @@ func TestSparseImageOf10GiB(t *testing.T) {
 	for i := range int64(10) {
 		_, err := f.Seek(i<<30+i*1000, io.SeekStart)
 		testkit.Must(t, err)
-		_, err = io.CopyN(f, rand.Reader, 10<<20)
+		_, err = io.CopyN(f, testkit.Data(t), 10<<20)
 		testkit.Must(t, err)
 	}
 	testkit.Must(t, f.Close())
